@@ -8,7 +8,7 @@ use crate::cli::operation::run_options::{Confirmation, RunOptions, playbook};
 use crate::cli::terminal::confirm::require_terminal;
 use clap::Args;
 use common::error::{Error, ExitStatus};
-use operations::playbook::Tasks;
+use operations::playbook::Recipe;
 use report::chart;
 use std::path::PathBuf;
 
@@ -42,14 +42,8 @@ impl Drill {
         if !self.operation.yes && !self.dry_run {
             require_terminal(&context, inventory.confirm, "drill", "without a terminal, use `--yes`")?;
         }
-        let mut playbook = playbook("drill", None)?;
-        if let Some(member) = self.member.or(self.host) {
-            for play in &mut playbook.plays {
-                if let Tasks::Hosts { hosts, .. } = &mut play.tasks {
-                    *hosts = Some(vec![inventory.resolve_host_name(&member)]);
-                }
-            }
-        }
+        let hosts = self.member.or(self.host).map(|member| vec![inventory.resolve_host_name(&member)]);
+        let playbook = Recipe { hosts, ..Recipe::from(playbook("drill", None)?) }.build();
         let options = RunOptions {
             rolling: RollingArgs { dry_run: self.dry_run, probe: !self.dry_run, pause: false },
             confirmation: if self.operation.yes { Confirmation::Never } else { Confirmation::Required },

@@ -29,7 +29,7 @@ use model::desired::Founding;
 use model::desired::config::{CLUSTER_ID, value_of};
 use model::host::facts::{PathProblems, Service, TlsFiles};
 use model::host::{HostFacts, Manifest};
-use operations::playbook::{Playbook, Tasks};
+use operations::playbook::{Playbook, Recipe, Tasks};
 use operations::{
     CertificateAction, Data, Evidence, Halt, Intent, Next, NextPassFn, Pass, Request, Step, TakeOver, next_pass,
 };
@@ -431,7 +431,7 @@ fn partial(request: &Request, cluster: &Cluster<'_>, evidence: &Evidence) -> Nex
     with_passes(next_pass(&request, cluster, evidence), |pass| {
         if pass.step == Step::Certificates {
             pass.limit = pass.scope.inventory.hosts.iter().skip(1).map(|host| host.name.clone()).collect();
-            pass.playbook = pass.playbook.clone().without_health();
+            pass.playbook = Recipe::from(pass.playbook.clone()).without_health().build();
         }
     })
 }
@@ -619,12 +619,16 @@ fn without(name: &str, which: PlaybookKind, made: &'static OnceLock<Playbook>) -
 }
 
 fn delete_task(name: &str, playbook: &mut Playbook) {
-    for play in &mut playbook.plays {
+    let mut plays = playbook.plays().to_vec();
+    for play in &mut plays {
         match &mut play.tasks {
             Tasks::Hosts { tasks, .. } => tasks.retain(|task| task.task.name() != name),
             Tasks::Controller(tasks) => tasks.retain(|task| task.task.name() != name),
         }
     }
+    let original = std::mem::replace(playbook, Playbook::new(&playbook.name, plays));
+    playbook.expects_no_quorum = original.expects_no_quorum;
+    playbook.advice_after_failure = original.advice_after_failure;
 }
 
 fn without_peer_certificate(mut facts: Arc<HostFacts>) -> Arc<HostFacts> {

@@ -65,7 +65,7 @@ pub fn extra_rounds_displace_no_scheduled_backup() {
     assert!(kept[0] == scheduled && kept.len() <= 3, "{kept:?}");
 
     // The job's backups are no stray copies of the data.
-    site.lab.read("node01", &format!("{} put key kept", crate::members::Members::of(&site, 1).etcdctl_line(1)));
+    site.lab.read("node01", &format!("{} put key kept", Members::of(&site, 1).etcdctl_line(1)));
     run_round(&site, 1);
     site.lab.read("node01", "systemctl stop etcd; rm -r /var/lib/etcd/member");
     site.run("explain").says(&[" latest"]).never_says(&["unused copy"]);

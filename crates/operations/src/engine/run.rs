@@ -130,16 +130,16 @@ impl<W: World> Engine<'_, W> {
     pub async fn run(&self) -> Result<Run, TaskError> {
         let leader = self.leader().await?;
         let hosts_of: Vec<Vec<&Host>> =
-            self.playbook.plays.iter().map(|play| self.hosts(play, leader.as_deref())).collect::<Result<_, _>>()?;
+            self.playbook.plays().iter().map(|play| self.hosts(play, leader.as_deref())).collect::<Result<_, _>>()?;
         let steps = Steps::new(self);
         let (mut run, mut gone) = (Run::default(), None);
-        for (number, (play, hosts)) in self.playbook.plays.iter().zip(&hosts_of).enumerate() {
+        for (number, (play, hosts)) in self.playbook.plays().iter().zip(&hosts_of).enumerate() {
             if !play.only_prepares() {
                 self.world.end_head_start().await;
             }
             if self.world.has_passed_over_live_host() || steps.stopped() {
                 run.stopped_in = Some(play.name.clone());
-                run.plays_left = self.playbook.plays.len() - number - 1;
+                run.plays_left = self.playbook.plays().len() - number - 1;
                 break;
             }
             (self.report)(started(play, hosts));
@@ -167,7 +167,7 @@ impl<W: World> Engine<'_, W> {
             }
             if !run.failures.is_empty() || steps.stopped() {
                 run.stopped_in = Some(play.name.clone());
-                run.plays_left = self.playbook.plays.len() - number - 1;
+                run.plays_left = self.playbook.plays().len() - number - 1;
                 break;
             }
         }
@@ -220,7 +220,7 @@ impl<W: World> Engine<'_, W> {
         if self.inventory.hosts.iter().any(|host| host.name == LEADER) {
             return Ok(Some(LEADER.to_owned()));
         }
-        if !self.playbook.plays.iter().any(wants) {
+        if !self.playbook.plays().iter().any(wants) {
             return Ok(None);
         }
         let cluster = self.world.observe(None, Needs { members: true, ..Needs::default() }, None).await?;

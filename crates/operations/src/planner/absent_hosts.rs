@@ -1,10 +1,10 @@
 //! Adapts passes to hosts that cannot be reached, so that such a host blocks only the work that needs it.
 
 use super::evidence::{Evidence, Halt};
-use super::pass::{Pass, Step};
+use super::pass::{Draft, Step};
 use crate::engine::UnreachedHost;
 use crate::planner::planning::Planning;
-use crate::playbook::{Playbook, Tasks};
+use crate::playbook::{Excuses, Play, Playbook, Tasks};
 use crate::request::{Intent, Request};
 use crate::tasks::ControllerTaskKind;
 use diagnosis::cause::{Cause, Obstacle};
@@ -21,12 +21,14 @@ use model::inventory::{Host, Inventory};
 use std::slice;
 use std::sync::Arc;
 
+const HEALTH_CHECK: &str = "Check health";
+
 /// Notes in each pass which of its hosts could not be observed. The planner cannot check the data on those hosts, so the engine
 /// has to leave them alone even if they answer later.
 pub(super) fn note_unreached_hosts(
     cluster: &Cluster<'_>,
     evidence: &Evidence,
-    passes: &mut [Pass],
+    passes: &mut [Draft],
 ) -> Result<(), Halt> {
     for pass in passes {
         if relies_on_planner_to_check_hosts(pass) {
@@ -37,7 +39,7 @@ pub(super) fn note_unreached_hosts(
 }
 
 /// Whether the pass runs tasks on hosts, and only the planner checks that their data is not at risk.
-fn relies_on_planner_to_check_hosts(pass: &Pass) -> bool {
+fn relies_on_planner_to_check_hosts(pass: &Draft) -> bool {
     // A repair touches data only on the hosts that it has observed and diagnosed.
     if matches!(pass.step, Step::Repair(..)) {
         return false;
@@ -46,11 +48,11 @@ fn relies_on_planner_to_check_hosts(pass: &Pass) -> bool {
     if pass.scope.restore.is_some() {
         return false;
     }
-    pass.playbook.plays.iter().any(|play| matches!(play.tasks, Tasks::Hosts { .. }))
+    pass.playbook.build().plays().iter().any(|play| matches!(play.tasks, Tasks::Hosts { .. }))
 }
 
 /// Returns the hosts that the pass would change, but that could not be observed, each with the advice for its failure.
-fn list_unreached_hosts(cluster: &Cluster<'_>, evidence: &Evidence, pass: &Pass) -> Result<Vec<UnreachedHost>, Halt> {
+fn list_unreached_hosts(cluster: &Cluster<'_>, evidence: &Evidence, pass: &Draft) -> Result<Vec<UnreachedHost>, Halt> {
     let stops_whole_cluster = pass.outage;
     let mut unreached_hosts = Vec::new();
     for host in pass.hosts_within_limit() {
@@ -65,7 +67,7 @@ fn list_unreached_hosts(cluster: &Cluster<'_>, evidence: &Evidence, pass: &Pass)
 
 /// Whether the planner has tried to observe this host of the pass, and has failed. A host outside of the user's inventory is
 /// tried only if its member leaves, since that puts its data aside.
-fn has_observation_failed(cluster: &Cluster<'_>, evidence: &Evidence, pass: &Pass, host: &Host) -> Result<bool, Halt> {
+fn has_observation_failed(cluster: &Cluster<'_>, evidence: &Evidence, pass: &Draft, host: &Host) -> Result<bool, Halt> {
     let is_in_user_inventory = cluster.inventory.host(&host.name).is_some_and(|entry| entry.address == host.address);
     if is_in_user_inventory {
         return Ok(!cluster.node(host).is_observed());
@@ -112,7 +114,7 @@ pub(super) fn advise_replacement_instead_of_restore(
 }
 
 /// Lets the passes (playbook runs) succeed without the unreachable hosts that the request does not need.
-pub(super) fn adapt_passes_to_absent_hosts(planning: &Planning<'_>, passes: &mut [Pass]) -> Result<(), Halt> {
+pub(super) fn adapt_passes_to_absent_hosts(planning: &Planning<'_>, passes: &mut [Draft]) -> Result<(), Halt> {
     let Planning { request, cluster, evidence, .. } = *planning;
     let is_for_single_members = is_request_for_single_members(request)?;
     for pass in passes {
@@ -141,13 +143,13 @@ fn is_request_for_single_members(request: &Request) -> Result<bool, Halt> {
 
 /// Has the health check at the end of the pass accept faults that exist already, and that the pass is not meant to end: absent
 /// members outside of its limit, and a full database.
-fn excuse_faults_outside_limit(cluster: &Cluster<'_>, pass: &mut Pass) {
+fn excuse_faults_outside_limit(cluster: &Cluster<'_>, pass: &mut Draft) {
     let Some(health) = cluster.members.as_deref() else { return };
     let mut absent_hosts = list_hosts_of_absent_members(cluster, health);
     absent_hosts.extend(list_hosts_that_must_stay_down(cluster));
     absent_hosts.retain(|host| !pass.limit.contains(host));
-    let is_full = health.refuses_writes() == Some(etcd::api::NOSPACE);
-    excuse_in_health_check(&mut pass.playbook, &absent_hosts, is_full);
+    let is_database_full = health.refuses_writes() == Some(etcd::api::NOSPACE);
+    pass.playbook.settings.excuses = Some(Excuses { hosts: absent_hosts, is_database_full });
 }
 
 /// Returns the names of the hosts from which no healthy member can be expected: those that cannot be reached, those that the
@@ -171,36 +173,29 @@ pub(super) fn plan_report_of_prevented_work(
     inventory: &Arc<Inventory>,
     cluster: &Cluster<'_>,
     prevented_work: String,
-) -> Pass {
+) -> Draft {
+    let check = build_check_with_prevented_work(cluster, &prevented_work);
+    let mut pass = Draft::new(Step::Play, Playbook::new(HEALTH_CHECK, vec![check]), inventory);
+    pass.warnings.push(prevented_work);
+    pass
+}
+
+/// Builds a health check that ends the run as unhealthy with the sentence `prevented_work`, and accepts the faults that exist now.
+pub(super) fn build_check_with_prevented_work(cluster: &Cluster<'_>, prevented_work: &str) -> Play {
     let mut task = ControllerTaskKind::health();
     if let ControllerTaskKind::Health(health_check) = &mut task {
         if let Some(health) = &cluster.members {
             health_check.excused_hosts = list_hosts_of_absent_members(cluster, health);
         }
         health_check.excuses_full_database = true;
-        health_check.prevented_work = Some(prevented_work.clone());
+        health_check.prevented_work = Some(prevented_work.to_owned());
     }
-    let mut pass = Pass::new(Step::Play, Playbook::of_task("Check health", task), inventory);
-    pass.warnings.push(prevented_work);
-    pass
-}
-
-/// Tells the playbook's `health` tasks which hosts need no healthy member, and whether the database may be full.
-pub(super) fn excuse_in_health_check(playbook: &mut Playbook, hosts: &[String], excuses_full_database: bool) {
-    for play in &mut playbook.plays {
-        let Tasks::Controller(tasks) = &mut play.tasks else { continue };
-        for named_task in tasks {
-            if let ControllerTaskKind::Health(health_check) = &mut named_task.task {
-                health_check.excused_hosts = hosts.to_vec();
-                health_check.excuses_full_database = excuses_full_database;
-            }
-        }
-    }
+    Play::on_controller(HEALTH_CHECK, task)
 }
 
 /// Limits a pass that frees space in a full database to the hosts that can be reached. Refuses if a member still serves on one
 /// of the others: its database would stay full, and it would raise the alarm again at once.
-fn free_space_without_dead_hosts(cluster: &Cluster<'_>, evidence: &Evidence, pass: &mut Pass) -> Result<(), Halt> {
+fn free_space_without_dead_hosts(cluster: &Cluster<'_>, evidence: &Evidence, pass: &mut Draft) -> Result<(), Halt> {
     if let Some(host) = list_serving_hosts_without_ssh(cluster, evidence)?.first() {
         let problem = format!("`{host}` cannot be reached over SSH, and its member has to be defragmented, too");
         return Err(Refusal::of_gate(Closed::HostNeeded(problem), Some(FirstStep::Explain)).into());
@@ -216,8 +211,7 @@ fn free_space_without_dead_hosts(cluster: &Cluster<'_>, evidence: &Evidence, pas
         pass.warnings
             .push(format!("`{host}` cannot be reached; if it returns, its database may raise the alarm again"));
     }
-    let excuses_full_database = false;
-    excuse_in_health_check(&mut pass.playbook, &dead_hosts, excuses_full_database);
+    pass.playbook.settings.excuses = Some(Excuses { hosts: dead_hosts, is_database_full: false });
     Ok(())
 }
 
@@ -251,7 +245,7 @@ pub(super) fn list_serving_hosts_without_ssh(cluster: &Cluster<'_>, evidence: &E
 ///
 /// If the pass has no reachable host with data, it keeps all hosts, and fails for their SSH. It would otherwise take the empty
 /// ones for a new cluster.
-pub(super) fn drop_hosts_from_pass(cluster: &Cluster<'_>, pass: &mut Pass, host_names: &[String]) {
+pub(super) fn drop_hosts_from_pass(cluster: &Cluster<'_>, pass: &mut Draft, host_names: &[String]) {
     let is_in_pass = |host: &Host| pass.scope.inventory.hosts.iter().any(|entry| entry.is_at_place_of(host));
     let has_reachable_data = cluster.observed().any(|(host, facts)| facts.has_wal() && is_in_pass(host));
     if has_reachable_data && !host_names.is_empty() {

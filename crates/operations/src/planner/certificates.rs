@@ -20,7 +20,7 @@ use super::evidence::{Evidence, Halt, refused};
 use super::guards::adopted::{find_adopted_hosts, refuse_guessed_settings, require_replaceable_unit};
 use super::guards::credentials::ask_for_pki_folder;
 use super::next_pass::Remark;
-use super::pass::{Pass, Step};
+use super::pass::{Draft, Step};
 use super::take_over::plan_remaining_takeover;
 use crate::files::is_client_of_etcd_ha;
 use crate::planner::planning::Planning;
@@ -57,7 +57,7 @@ pub(super) fn plan_certificates(
     planning: &mut Planning<'_>,
     action: &CertificateAction,
     allow_outage: bool,
-) -> Result<Vec<Pass>, Halt> {
+) -> Result<Vec<Draft>, Halt> {
     let Planning { cluster, evidence, .. } = *planning;
     use CertificateAction::{Abort, Finish, Renew, Revoke, Rotate, Supersede};
     let inventory = &planning.request.inventory;
@@ -107,10 +107,10 @@ fn prepare_rollout(
 
 /// Plans the pass that makes one change in the PKI folder on this machine. The next pass depends on the new files, so the planner
 /// is called again, except after the end of a rotation.
-pub(super) fn plan_pki_folder_change(inventory: &Arc<Inventory>, change: ChangePki) -> Pass {
+pub(super) fn plan_pki_folder_change(inventory: &Arc<Inventory>, change: ChangePki) -> Draft {
     let playbook = Playbook::of_task("Change the PKI folder", ControllerTaskKind::ChangePki(change.clone()));
     let decides_again = change != ChangePki::EndRotation;
-    Pass { decides_again, ..Pass::new(Step::ChangePki(change), playbook, inventory) }
+    Draft { decides_again, ..Draft::new(Step::ChangePki(change), playbook, inventory) }
 }
 
 /// Plans the next pass that adopted members (set up by another tool) need before a `certs` action. That is usually a takeover,
@@ -119,7 +119,7 @@ fn prepare_adopted_members(
     planning: &mut Planning<'_>,
     action: &CertificateAction,
     allow_outage: bool,
-) -> Result<Option<Pass>, Halt> {
+) -> Result<Option<Draft>, Halt> {
     let are_adopted_files_renewed = planning.evidence.has_changed_pki(&ChangePki::RenewFound);
     match action {
         // A renewal begins with the members' own certificate files. The takeover follows on the planner's next call.
@@ -133,7 +133,7 @@ fn prepare_adopted_members(
 
 /// Plans the pass that signs the certificates of adopted members (set up by another tool) again, in their files on the hosts.
 /// `None` if they cannot be signed again, or if the user also wants to extend the CA, which this pass does not do.
-fn plan_renewal_of_adopted_files(inventory: &Arc<Inventory>, cluster: &Cluster<'_>, extends_ca: bool) -> Option<Pass> {
+fn plan_renewal_of_adopted_files(inventory: &Arc<Inventory>, cluster: &Cluster<'_>, extends_ca: bool) -> Option<Draft> {
     if extends_ca || !is_renewable(cluster) {
         return None;
     }
@@ -144,7 +144,7 @@ fn plan_renewal_of_adopted_files(inventory: &Arc<Inventory>, cluster: &Cluster<'
 ///
 /// Members with expired certificates cannot restart one by one. They are taken over later, when all restart at once for a new CA.
 /// If the user allows that outage, this only checks that they are fit for it. Otherwise, a later step refuses the outage.
-fn plan_takeover_unless_expired(planning: &mut Planning<'_>, allow_outage: bool) -> Result<Option<Pass>, Halt> {
+fn plan_takeover_unless_expired(planning: &mut Planning<'_>, allow_outage: bool) -> Result<Option<Draft>, Halt> {
     let cluster = planning.cluster;
     if !is_blocked_by_expiry(cluster) {
         return plan_remaining_takeover(planning);
@@ -191,7 +191,12 @@ fn predict_new_member_certificates(
 
 /// Plans the next pass of `certs renew`, which gives the members new certificates and, with `extends_ca`, extends the CA first.
 /// Refuses during a rotation of the CA.
-fn plan_renewal(cluster: &Cluster<'_>, evidence: &Evidence, rollout: &Rollout, extends_ca: bool) -> Result<Pass, Halt> {
+fn plan_renewal(
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    rollout: &Rollout,
+    extends_ca: bool,
+) -> Result<Draft, Halt> {
     if cluster.local.rotation.is_some() {
         return Err(PkiError::Rotating.into());
     }
@@ -212,7 +217,7 @@ fn plan_reload_of_external_certificates(
     cluster: &Cluster<'_>,
     evidence: &Evidence,
     rollout: &Rollout,
-) -> Result<Pass, Halt> {
+) -> Result<Draft, Halt> {
     let are_files_renewed = evidence.has_changed_pki(&ChangePki::RenewFound);
     if !are_files_renewed {
         return Err(Obstacle::ExternalCertificates.into());
@@ -222,7 +227,7 @@ fn plan_reload_of_external_certificates(
 
 /// Plans the next pass of a renewal that extends the CA's lifetime. Refuses if a host has external certificates (not issued by
 /// etcd-ha), because that host would not get the extended CA.
-fn plan_extension_of_ca(cluster: &Cluster<'_>, evidence: &Evidence, rollout: &Rollout) -> Result<Pass, Halt> {
+fn plan_extension_of_ca(cluster: &Cluster<'_>, evidence: &Evidence, rollout: &Rollout) -> Result<Draft, Halt> {
     if has_external_certificates(&rollout.inventory) {
         return Err(Obstacle::ExternalCertificates.into());
     }
@@ -230,7 +235,7 @@ fn plan_extension_of_ca(cluster: &Cluster<'_>, evidence: &Evidence, rollout: &Ro
 }
 
 /// Plans the next pass of a renewal that leaves the CA as it is. The CA must be valid, and the one that the members trust.
-fn plan_renewal_with_present_ca(cluster: &Cluster<'_>, evidence: &Evidence, rollout: &Rollout) -> Result<Pass, Halt> {
+fn plan_renewal_with_present_ca(cluster: &Cluster<'_>, evidence: &Evidence, rollout: &Rollout) -> Result<Draft, Halt> {
     if let Some(expired_ca) = cluster.expired_ca() {
         return Err(expired_ca.into());
     }
@@ -249,7 +254,7 @@ fn plan_revocation_of_client(
     inventory: &Inventory,
     rollout: &Rollout,
     client: &pki::ClientName,
-) -> Result<Pass, Halt> {
+) -> Result<Draft, Halt> {
     let Planning { cluster, evidence, .. } = *planning;
     if cluster.local.rotation.is_some() && is_client_of_etcd_ha(inventory, client) {
         return Err(PkiError::Rotating.into());
@@ -275,7 +280,7 @@ fn plan_revocation_of_former_member(
     rollout: &Rollout,
     name: String,
     keys: &WorkingKeys,
-) -> Result<Pass, Halt> {
+) -> Result<Draft, Halt> {
     rollout.inventory.hosts.iter().try_for_each(no_other_list)?;
     require_pki_folder_of_members(cluster, evidence)?;
     let mut pass =

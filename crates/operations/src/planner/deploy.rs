@@ -10,10 +10,10 @@ use self::move_old::plan_migration_of_old_etcd;
 use self::transitions::plan_transitions;
 use super::evidence::Halt;
 use super::membership::plan_leave;
-use super::pass::{Pass, Step};
+use super::pass::{Draft, Step};
 use super::take_over::{has_agreed_to_takeover, is_takeover_an_outage, require_takeover_outage_allowed};
 use crate::planner::planning::Planning;
-use crate::playbook::Playbook;
+use crate::playbook::{Playbook, Recipe};
 use crate::request::{NamedHost, Request};
 use common::words::ValueProblem;
 use hosts::fleet::TaskError;
@@ -34,7 +34,7 @@ pub(super) struct DeployOptions<'a> {
 
 /// Plans the passes that bring the cluster to what the inventory says.
 /// With `--prune`, that includes the removal of surplus members: those that the inventory lacks.
-pub(super) fn plan_deploy(planning: &mut Planning<'_>, options: &DeployOptions<'_>) -> Result<Vec<Pass>, Halt> {
+pub(super) fn plan_deploy(planning: &mut Planning<'_>, options: &DeployOptions<'_>) -> Result<Vec<Draft>, Halt> {
     let evidence = planning.evidence;
     // etcd 3.1 and 3.2 have to be migrated first. The planner is called again after that pass.
     if let Some(migration) = plan_migration_of_old_etcd(planning)? {
@@ -57,7 +57,7 @@ fn plan_deploy_between_removals(
     planning: &Planning<'_>,
     options: &DeployOptions<'_>,
     surplus_members: Vec<UnknownHost>,
-) -> Result<Vec<Pass>, Halt> {
+) -> Result<Vec<Draft>, Halt> {
     let request = planning.request;
     let (serving_surplus, dead_surplus) = surplus_members.into_iter().partition(|member| member.serves);
     let takes_over = has_agreed_to_takeover(request.take_over, planning.evidence);
@@ -87,7 +87,7 @@ fn find_surplus_members(cluster: &Cluster<'_>, done_steps: &[Step]) -> Vec<Unkno
 
 /// A takeover restarts another tool's members with etcd-ha's systemd unit. If that stops the service, this requires the user's
 /// consent, and marks the pass as an outage. The takeover happens in the first pass that deploys a version of etcd.
-fn check_and_mark_takeover_outage(request: &Request, cluster: &Cluster<'_>, passes: &mut [Pass]) -> Result<(), Halt> {
+fn check_and_mark_takeover_outage(request: &Request, cluster: &Cluster<'_>, passes: &mut [Draft]) -> Result<(), Halt> {
     let Some(takeover) = passes.iter_mut().find(|pass| pass.version().is_some()) else { return Ok(()) };
     require_takeover_outage_allowed(request.take_over, cluster)?;
     takeover.outage |= is_takeover_an_outage(cluster);
@@ -95,23 +95,20 @@ fn check_and_mark_takeover_outage(request: &Request, cluster: &Cluster<'_>, pass
 }
 
 /// Plans one pass for each of the members that the inventory lacks, in which that member leaves the cluster.
-fn plan_pruning(inventory: &Arc<Inventory>, surplus_members: Vec<UnknownHost>) -> Result<Vec<Pass>, Halt> {
+fn plan_pruning(inventory: &Arc<Inventory>, surplus_members: Vec<UnknownHost>) -> Result<Vec<Draft>, Halt> {
     let mut passes = Vec::new();
     for member in surplus_members {
-        let mut playbook = Playbook::built_in("remove")?;
-        if !member.serves {
-            // The deploy that follows repairs the other members, and checks their health.
-            playbook = playbook.without_health();
-        }
+        // After the removal of a dead member, the deploy that follows repairs the others, and checks their health.
+        let recipe = Recipe { checks_health: member.serves, ..Recipe::built_in("remove")? };
         let host = NamedHost { name: member.name, address: Some(member.address) };
-        passes.push(plan_leave(inventory, &host, playbook)?);
+        passes.push(plan_leave(inventory, &host, recipe)?);
     }
     Ok(passes)
 }
 
 /// Plans a pass for each version on the way to the inventory's version. etcd cannot skip a minor version, so the way may have
 /// versions in between: the stopovers.
-fn plan_upgrade_path(planning: &Planning<'_>, options: &DeployOptions<'_>) -> Result<Vec<Pass>, Halt> {
+fn plan_upgrade_path(planning: &Planning<'_>, options: &DeployOptions<'_>) -> Result<Vec<Draft>, Halt> {
     let Planning { request, cluster, .. } = *planning;
     let inventory_per_version = stopovers(&request.inventory, &request.limit, options.upgrade, &cluster.versions())
         .map_err(TaskError::refused)?;
@@ -131,7 +128,7 @@ fn plan_upgrade_path(planning: &Planning<'_>, options: &DeployOptions<'_>) -> Re
 
 /// Warns of the empty hosts that the pass takes for new ones because no member tells the member list. After a `destroy`, a host
 /// that has lost its data looks the same.
-fn note_assumed_new_hosts(cluster: &Cluster<'_>, pass: &mut Pass) {
+fn note_assumed_new_hosts(cluster: &Cluster<'_>, pass: &mut Draft) {
     for (host, facts) in cluster.observed() {
         let node = HostNode { cluster, host, facts, turn: None, probe: None };
         let is_assumed_new = node.member_state() == MemberState::Unknown && node.is_to_be_added();
@@ -147,7 +144,7 @@ fn note_assumed_new_hosts(cluster: &Cluster<'_>, pass: &mut Pass) {
 }
 
 /// Warns that `--prune` may remove members which the plan does not show, if no member tells the member list.
-fn note_unknown_surplus_members(cluster: &Cluster<'_>, pass: &mut Pass) {
+fn note_unknown_surplus_members(cluster: &Cluster<'_>, pass: &mut Draft) {
     let is_list_known = cluster.members.as_ref().is_some_and(|health| !health.list().is_empty());
     if !cluster.stands() || is_list_known {
         return;
@@ -166,7 +163,7 @@ fn plan_pass_to_version(
     inventory: &Arc<Inventory>,
     done_steps: &[Step],
     options: &DeployOptions<'_>,
-) -> Result<Pass, Halt> {
+) -> Result<Draft, Halt> {
     let version = &inventory.version;
     let is_stopover = *version != request.inventory.version;
     let step = if is_stopover { Step::Stopover(version.clone()) } else { Step::Deploy };
@@ -175,7 +172,7 @@ fn plan_pass_to_version(
         let problem = ValueProblem::new(format!("not all members run etcd {version} yet"));
         return Err(Halt::Refused(problem.into()));
     }
-    let mut pass = Pass::new(step, options.playbook.clone(), inventory).with_host_limit(&request.limit);
+    let mut pass = Draft::new(step, options.playbook.clone(), inventory).with_host_limit(&request.limit);
     // What follows, a later version or the removal of surplus members, is planned again from the result of this pass.
     pass.decides_again = options.prune || is_stopover;
     Ok(pass)

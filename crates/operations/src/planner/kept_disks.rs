@@ -3,9 +3,9 @@
 use super::copies::{ask_for_backup_search, restore};
 use super::evidence::{Halt, refused};
 use super::next_pass::Remark;
-use super::pass::{Pass, Step};
+use super::pass::{Draft, Step};
 use super::planning::Planning;
-use crate::playbook::Playbook;
+use crate::playbook::{Playbook, Recipe};
 use crate::request::{Intent, TakeOver};
 use diagnosis::refusal::KeptDiskObstacle;
 use etcd::snapshot::StoredCluster;
@@ -32,7 +32,7 @@ pub(super) fn plan_takeover_of_disks(
     newest_disk: &DiskOnHost<'_>,
     playbook: &Playbook,
     prune: bool,
-) -> Result<Pass, Halt> {
+) -> Result<Draft, Halt> {
     let inventory = &planning.request.inventory;
     let has_all_hosts = planning.cluster.observed().count() == inventory.hosts.len();
     if !has_all_hosts || !planning.request.limit.is_empty() {
@@ -64,8 +64,8 @@ pub(super) fn plan_takeover_of_disks(
         )));
     }
     // The cluster is healthy only after the removals.
-    let playbook = if prune { playbook.clone().without_health() } else { playbook.clone() };
-    let mut pass = Pass::new(Step::TakeOver, playbook, &Arc::new(inventory.at(release)));
+    let recipe = Recipe { checks_health: !prune, ..Recipe::from(playbook.clone()) };
+    let mut pass = Draft::new(Step::TakeOver, recipe, &Arc::new(inventory.at(release)));
     pass.scope.kept_cluster = Some(newest_disk.cluster);
     pass.decides_again = prune;
     Ok(pass)

@@ -1,7 +1,7 @@
 //! Decides whether space can be freed now. The tasks decide what is due.
 
 use super::evidence::Halt;
-use super::pass::{Pass, Step};
+use super::pass::{Draft, Step};
 use crate::playbook::Playbook;
 use crate::request::Request;
 use diagnosis::refusal::{ChangeObstacle, Refusal};
@@ -18,7 +18,7 @@ use std::sync::Arc;
 
 /// Plans the only pass (playbook run) of `etcd-ha maintain`, which frees space in the members' databases. Hosts that have yet to
 /// join the cluster take no part.
-pub(crate) fn plan_maintenance(request: &Request, cluster: &Cluster<'_>) -> Result<Pass, Halt> {
+pub(crate) fn plan_maintenance(request: &Request, cluster: &Cluster<'_>) -> Result<Draft, Halt> {
     let Some(health) = cluster.members.as_deref() else {
         return Err(Halt::Refused(TaskError::refused(ChangeObstacle::SizesUnknown)));
     };
@@ -28,7 +28,7 @@ pub(crate) fn plan_maintenance(request: &Request, cluster: &Cluster<'_>) -> Resu
     require_defragmentation_allowed(cluster, &inventory, &health_of_members)?;
 
     let playbook = Playbook::built_in("maintain")?;
-    let mut pass = Pass::new(Step::Play, playbook, &Arc::new(inventory)).with_host_limit(&request.limit);
+    let mut pass = Draft::new(Step::Play, playbook, &Arc::new(inventory)).with_host_limit(&request.limit);
     pass.warnings = describe_full_database(cluster).into_iter().collect();
     Ok(pass)
 }

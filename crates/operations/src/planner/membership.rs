@@ -12,10 +12,10 @@ use super::absent_hosts::plan_report_of_prevented_work;
 use super::deploy::move_old::require_rolling_changes_possible;
 use super::evidence::{Evidence, Halt};
 use super::guards::adopted::{check_takeover_of_hosts, find_adopted_hosts};
-use super::pass::{Edit, Pass, Step};
+use super::pass::{Draft, Edit, Step};
 use super::take_over::{any_member_awaits_takeover, has_agreed_to_takeover, plan_remaining_takeover};
 use crate::planner::planning::Planning;
-use crate::playbook::Playbook;
+use crate::playbook::Recipe;
 use crate::request::{NamedHost, TakeOver};
 use common::error::ExitStatus;
 use hosts::fleet::TaskError;
@@ -27,7 +27,7 @@ use std::sync::Arc;
 /// looking for a former host that took no part in a restore.
 ///
 /// If the user agrees, a takeover follows: members that another tool has set up (adopted ones) get etcd-ha's systemd unit.
-pub(super) fn plan_remove(planning: &mut Planning<'_>, host: &NamedHost, forget: bool) -> Result<Vec<Pass>, Halt> {
+pub(super) fn plan_remove(planning: &mut Planning<'_>, host: &NamedHost, forget: bool) -> Result<Vec<Draft>, Halt> {
     let Planning { request, cluster, evidence, .. } = *planning;
     // The planner may be called again once the whole removal has run. Only the takeover is left then.
     let is_later_call = !evidence.done.is_empty();
@@ -48,7 +48,7 @@ pub(super) fn plan_replace(
     planning: &mut Planning<'_>,
     old_name: &str,
     new_host: Option<&NamedHost>,
-) -> Result<Vec<Pass>, Halt> {
+) -> Result<Vec<Draft>, Halt> {
     let Planning { request, cluster, evidence, .. } = *planning;
     // The planner may be called again once the whole replacement has run. Only the takeover is left then.
     let is_later_call = !evidence.done.is_empty();
@@ -69,7 +69,7 @@ pub(super) fn plan_replace(
 
 /// Plans the takeover of the adopted members that are left after a member has joined or left. A takeover restarts each of them,
 /// which an unreachable host or a full database forbids. The run then ends as unhealthy, and says so.
-fn plan_takeover_after_member_change(planning: &mut Planning<'_>) -> Result<Vec<Pass>, Halt> {
+fn plan_takeover_after_member_change(planning: &mut Planning<'_>) -> Result<Vec<Draft>, Halt> {
     let Planning { request, cluster, .. } = *planning;
     // The planner is also called again to revoke the certificates of the member that has left.
     if !has_agreed_to_takeover(request.take_over, planning.evidence) || !any_member_awaits_takeover(cluster) {
@@ -100,9 +100,9 @@ fn describe_obstacle_to_restarts(cluster: &Cluster<'_>) -> Option<String> {
 ///
 /// Refuses a new member if an adopted host runs an etcd that is too old for rolling changes. Also, etcd-ha takes over the
 /// management of each adopted host that joins or leaves, so the user has to agree, and the host has to be fit for that.
-fn check_adopted_hosts_in_member_change(planning: &mut Planning<'_>, passes: &[Pass]) -> Result<(), Halt> {
+fn check_adopted_hosts_in_member_change(planning: &mut Planning<'_>, passes: &[Draft]) -> Result<(), Halt> {
     let cluster = planning.cluster;
-    let sets_up_new_member = passes.iter().any(|pass| pass.playbook.stages_config());
+    let sets_up_new_member = passes.iter().any(|pass| pass.stages_config());
     if sets_up_new_member {
         require_rolling_changes_possible(&planning.request.inventory, cluster)?;
     }
@@ -124,7 +124,7 @@ fn schedule_takeover_of_other_members(
     take_over: TakeOver,
     cluster: &Cluster<'_>,
     evidence: &Evidence,
-    passes: &mut [Pass],
+    passes: &mut [Draft],
 ) {
     if !has_agreed_to_takeover(take_over, evidence) {
         return;
@@ -140,14 +140,18 @@ fn schedule_takeover_of_other_members(
 }
 
 /// Whether some pass names the host among those that it is limited to.
-fn is_target_of_any_pass(host: &Host, passes: &[Pass]) -> bool {
+fn is_target_of_any_pass(host: &Host, passes: &[Draft]) -> bool {
     passes.iter().any(|pass| pass.limit.contains(&host.name))
 }
 
 /// Plans the pass in which the host's member leaves the cluster by `playbook`. The inventory may lack the host.
-pub(super) fn plan_leave(inventory: &Arc<Inventory>, host: &NamedHost, playbook: Playbook) -> Result<Pass, Halt> {
+pub(super) fn plan_leave(
+    inventory: &Arc<Inventory>,
+    host: &NamedHost,
+    playbook: impl Into<Recipe>,
+) -> Result<Draft, Halt> {
     let inventory = include_leaving_host(inventory, host)?;
-    let mut pass = Pass::new(Step::Leave(host.name.clone()), playbook, &inventory).limit_to_host(&host.name);
+    let mut pass = Draft::new(Step::Leave(host.name.clone()), playbook, &inventory).limit_to_host(&host.name);
     pass.scope.leaving = Some(host.name.clone());
     Ok(pass)
 }

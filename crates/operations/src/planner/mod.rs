@@ -9,13 +9,15 @@
 mod absent_hosts;
 mod as_running;
 mod certificates;
-mod closing;
 pub(crate) mod copies;
 mod deploy;
 pub(crate) mod evidence;
+mod found_certificates;
 pub(crate) mod guards;
+mod kept_credentials;
 pub(crate) mod kept_disks;
 mod known_defects;
+mod kubeadm_reset;
 mod maintain;
 mod membership;
 pub(crate) mod next_pass;

@@ -7,26 +7,27 @@ use super::deploy::completion::complete_deploy_passes;
 use super::deploy::new_cluster::announce_new_cluster;
 use super::deploy::{DeployOptions, plan_deploy};
 use super::evidence::{Evidence, Halt};
+use super::found_certificates::reissue_lost_certificates;
 use super::guards::adopted::check_request_on_adopted_cluster;
 use super::guards::client_networks::require_limit_of_clients;
 use super::guards::clients::{protect_clients_of_leaving_members, warn_of_patroni_before_upgrade};
 use super::guards::credentials::{
-    keep_certificates_if_pki_is_unfit, refuse_change_of_frozen_pki, refuse_deploy_without_login,
-    refuse_restarts_with_expired_ca, require_etcd_login, require_password_for_restore, withhold_refused_password,
+    refuse_change_of_frozen_pki, refuse_deploy_without_login, refuse_restarts_with_expired_ca, require_etcd_login,
+    require_password_for_restore,
 };
 use super::guards::edits::{refuse_edits_that_hide_members, refuse_renaming_of_cluster};
-use super::guards::found_certificates::reissue_lost_certificates;
 use super::guards::gateway::refuse_gateway_collision;
-use super::guards::kubeadm_reset::{avoid_data_folder_of_kubeadm, refuse_data_folder_of_kubeadm};
 use super::guards::old_systemd::refuse_old_systemd;
 use super::guards::own_writes::{protect_own_writes, report_own_writes_before_data_loss, require_one_cluster};
 use super::guards::unresolved_names::refuse_restart_of_unresolved_member;
+use super::kept_credentials::{keep_certificates_if_pki_is_unfit, withhold_refused_password};
 use super::kept_disks::{find_disk_to_take_over, plan_takeover_of_disks, refuse_restore_over_foreign_disks};
 use super::known_defects::warn_of_new_release_with_defects;
+use super::kubeadm_reset::{avoid_data_folder_of_kubeadm, refuse_data_folder_of_kubeadm};
 use super::maintain::plan_maintenance;
 use super::membership::former_keys::end_keys_of_former_members;
 use super::membership::{plan_remove, plan_replace};
-use super::pass::Pass;
+use super::pass::{Draft, Pass};
 use super::pods::{adapt_passes_to_pods, plan_deploy_of_backup_job};
 use super::put_back::plan_put_back;
 use super::repair::plan_repair;
@@ -44,8 +45,8 @@ use backup::PutBack;
 use common::error::ExitStatus;
 use diagnosis::finding::Finding;
 use hosts::fleet::TaskError;
-use model::cluster::Cluster;
 use model::cluster::offer::ClientEffect;
+use model::cluster::{Cluster, Restriction};
 use semver::Version;
 use std::sync::Arc;
 
@@ -95,12 +96,28 @@ pub fn require_known_version(version: &Version) -> Result<(), TaskError> {
     Err(TaskError::problem(ExitStatus::Usage, format!("etcd {version} is not supported"), hint))
 }
 
-/// Checks the request, plans its passes, and checks and completes those. The order decides which refusal the user sees.
+/// The order decides which refusal the user sees.
 fn plan_request(planning: &mut Planning<'_>, findings: &mut Vec<Finding>) -> Result<Vec<Pass>, Halt> {
+    let restriction = check_request(planning)?;
+
+    // Choose the recipes. The guards have the graver refusals and warnings, so those of the completion wait for them.
+    let mut drafts = plan_intent(planning, findings)?;
+    let mut later_remarks = Vec::new();
+    let completion =
+        complete_drafts(&mut Planning { remarks: &mut later_remarks, ..*planning }, &mut drafts, restriction);
+
+    let passes: Vec<Pass> = drafts.into_iter().map(Draft::build).collect();
+
+    check_passes(planning, &passes)?;
+    planning.remarks.append(&mut later_remarks);
+    completion?;
+    Ok(passes)
+}
+
+/// Refuses a request that no pass could fulfil. Returns the limit to the changes, if something else manages the members.
+fn check_request(planning: &mut Planning<'_>) -> Result<Option<Restriction>, Halt> {
     let Planning { request, cluster, evidence, .. } = *planning;
     let Request { inventory, intent, .. } = request;
-
-    // Check the request.
     require_known_version(&inventory.version)?;
     refuse_old_systemd(intent, cluster)?;
     require_password_for_restore(intent, cluster, planning.remarks)?;
@@ -116,47 +133,55 @@ fn plan_request(planning: &mut Planning<'_>, findings: &mut Vec<Finding>) -> Res
     advise_put_back_before_undo(planning)?;
     refuse_restore_over_foreign_disks(planning)?;
     refuse_restart_of_unresolved_member(planning)?;
+    Ok(restriction)
+}
 
-    let mut passes = plan_intent(planning, findings)?;
-
-    if inventory.has_pods() {
-        adapt_passes_to_pods(inventory, cluster, &mut passes);
+/// Fills in what the passes of several intents share, and adds the passes that they need beside their own.
+fn complete_drafts(
+    planning: &mut Planning<'_>,
+    drafts: &mut Vec<Draft>,
+    restriction: Option<Restriction>,
+) -> Result<(), Halt> {
+    let Planning { request, cluster, evidence, .. } = *planning;
+    if request.inventory.has_pods() {
+        adapt_passes_to_pods(&request.inventory, cluster, drafts);
     }
+    note_unreached_hosts(cluster, evidence, drafts)?;
+    complete_deploy_passes(planning, drafts)?;
+    announce_following_takeover(planning, request.take_over, drafts);
+    reissue_lost_certificates(request, cluster, drafts)?;
+    withhold_refused_password(cluster, drafts);
+    keep_certificates_if_pki_is_unfit(planning, &evidence.done, drafts)?;
+    adapt_passes_to_absent_hosts(planning, drafts)?;
+    plan_safeguards(planning, drafts)?;
+    end_keys_of_former_members(planning, drafts)?;
+    add_pass_for_users(planning, drafts)?;
+    announce_new_cluster(planning, drafts)?;
+    start_newest_log_first(planning, drafts)?;
+    warn_of_new_release_with_defects(planning, drafts);
+    avoid_data_folder_of_kubeadm(planning, drafts)?;
+    for draft in drafts {
+        draft.restriction.clone_from(&restriction);
+        draft.scope.downgrade = request.intent.allows_downgrade();
+    }
+    Ok(())
+}
 
-    // Check what the passes would do.
-    refuse_renaming_of_cluster(&inventory.cluster, cluster, &passes)?;
-    require_limit_of_clients(planning, &mut passes)?;
+/// Refuses passes that would harm the cluster or its clients.
+fn check_passes(planning: &mut Planning<'_>, passes: &[Pass]) -> Result<(), Halt> {
+    let Planning { request, cluster, .. } = *planning;
+    refuse_renaming_of_cluster(&request.inventory.cluster, cluster, passes)?;
+    require_limit_of_clients(planning)?;
     refuse_data_folder_of_kubeadm(request, cluster)?;
-    refuse_gateway_collision(planning, &passes)?;
+    refuse_gateway_collision(planning, passes)?;
     refuse_backups_without_v2_keys(planning)?;
-    note_unreached_hosts(cluster, evidence, &mut passes)?;
-    protect_own_writes(planning, &passes)?;
-    protect_clients_of_leaving_members(planning, &passes)?;
-    warn_of_patroni_before_upgrade(planning)?;
-
-    // Complete the passes.
-    complete_deploy_passes(planning, &mut passes)?;
-    announce_following_takeover(planning, request.take_over, &passes);
-    reissue_lost_certificates(request, cluster, &mut passes)?;
-    withhold_refused_password(cluster, &mut passes);
-    keep_certificates_if_pki_is_unfit(planning, &evidence.done, &mut passes)?;
-    adapt_passes_to_absent_hosts(planning, &mut passes)?;
-    plan_safeguards(planning, &mut passes)?;
-    end_keys_of_former_members(planning, &mut passes)?;
-    add_pass_for_users(planning, &mut passes)?;
-    announce_new_cluster(planning, &mut passes)?;
-    start_newest_log_first(planning, &mut passes)?;
-    warn_of_new_release_with_defects(planning, &passes);
-    avoid_data_folder_of_kubeadm(planning, &mut passes)?;
-    for pass in &mut passes {
-        pass.restriction.clone_from(&restriction);
-        pass.scope.downgrade = intent.allows_downgrade();
-    }
-    Ok(passes)
+    protect_own_writes(planning, passes)?;
+    protect_clients_of_leaving_members(planning, passes)?;
+    warn_of_patroni_before_upgrade(planning)
 }
 
 /// Calls the planner of the request's intent, and returns its passes in the order in which they run.
-fn plan_intent(planning: &mut Planning<'_>, findings: &mut Vec<Finding>) -> Result<Vec<Pass>, Halt> {
+fn plan_intent(planning: &mut Planning<'_>, findings: &mut Vec<Finding>) -> Result<Vec<Draft>, Halt> {
     let Planning { request, cluster, .. } = *planning;
     let passes = match &request.intent {
         Intent::Playbook(playbook) => vec![plan_playbook(request, playbook.clone())],

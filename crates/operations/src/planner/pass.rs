@@ -1,8 +1,8 @@
 //! One run of a playbook, on the way to a request.
 
 use crate::engine::UnreachedHost;
-use crate::playbook::Playbook;
-use crate::tasks::{ChangePki, HostTaskKind};
+use crate::playbook::{Playbook, Recipe};
+use crate::tasks::ChangePki;
 use diagnosis::refusal::Refusal;
 use diagnosis::remedy::Fix;
 use model::cluster::offer::ClientEffect;
@@ -12,10 +12,13 @@ use model::inventory::{Host, Inventory, KeyChange};
 use semver::Version;
 use std::sync::Arc;
 
+/// A pass that the planner is still filling in. It has a recipe in the place of the plays.
+pub(crate) type Draft = Pass<Recipe>;
+
 #[derive(Debug, Clone)]
-pub struct Pass {
+pub struct Pass<Work = Playbook> {
     pub step: Step,
-    pub playbook: Playbook,
+    pub playbook: Work,
     pub scope: Scope,
     /// The hosts that may be changed; empty means all.
     pub limit: Vec<String>,
@@ -128,13 +131,13 @@ impl Step {
     }
 }
 
-impl Pass {
+impl Draft {
     /// A pass on all hosts, behind the gate.
-    pub(crate) fn new(step: Step, playbook: Playbook, inventory: &Arc<Inventory>) -> Self {
+    pub(crate) fn new(step: Step, playbook: impl Into<Recipe>, inventory: &Arc<Inventory>) -> Self {
         let (limit, warnings, scope) = (Vec::new(), Vec::new(), Scope::of(inventory));
         Self {
             step,
-            playbook,
+            playbook: playbook.into(),
             scope,
             limit,
             unreached_hosts: Vec::new(),
@@ -174,9 +177,53 @@ impl Pass {
     /// all members at once.
     pub(crate) fn with_host_limit(self, limit: &[String]) -> Self {
         let hosts: Vec<&str> = self.scope.inventory.hosts.iter().map(|host| host.name.as_str()).collect();
-        Self { outage: limit.is_empty() && self.playbook.stops_all(&hosts), limit: limit.to_vec(), ..self }
+        Self { outage: limit.is_empty() && self.playbook.build().stops_all(&hosts), limit: limit.to_vec(), ..self }
     }
 
+    /// Whether the pass activates the files of its inventory on the members, other than as part of a restore.
+    pub(crate) fn applies_inventory(&self) -> bool {
+        self.scope.restore.is_none() && self.playbook.build().activates_files()
+    }
+
+    /// Whether the pass gives hosts their configuration and certificates.
+    pub(crate) fn stages_config(&self) -> bool {
+        self.playbook.build().stages_config()
+    }
+
+    pub(super) fn build(self) -> Pass {
+        Pass {
+            step: self.step,
+            playbook: self.playbook.build(),
+            scope: self.scope,
+            limit: self.limit,
+            unreached_hosts: self.unreached_hosts,
+            outage: self.outage,
+            restriction: self.restriction,
+            decides_again: self.decides_again,
+            lacks_member_list: self.lacks_member_list,
+            host_to_revoke: self.host_to_revoke,
+            consequence_of_failure: self.consequence_of_failure,
+            edit: self.edit,
+            loss: self.loss,
+            restores_onto_empty_hosts: self.restores_onto_empty_hosts,
+            warnings: self.warnings,
+            closing_notes: self.closing_notes,
+            shortfall: self.shortfall,
+            key_changes: self.key_changes,
+            user_key_changes: self.user_key_changes,
+            client_effects: self.client_effects,
+        }
+    }
+}
+
+impl Pass {
+    /// Whether the pass applies the inventory to the members' files or to etcd's users, other than as part of a restore.
+    pub(crate) fn is_part_of_deploy(&self) -> bool {
+        self.step == Step::Users || (self.scope.restore.is_none() && self.playbook.activates_files())
+    }
+}
+
+impl<Work> Pass<Work> {
     /// The entry that the pass gives a host of the request, unless its limit leaves that host out.
     pub(crate) fn find_planned_host(&self, host: &Host) -> Option<&Host> {
         let entry = self.scope.inventory.hosts.iter().find(|entry| entry.is_at_place_of(host))?;
@@ -186,12 +233,6 @@ impl Pass {
     /// The hosts that the pass may change. An empty limit means all hosts of its inventory.
     pub(super) fn hosts_within_limit(&self) -> impl Iterator<Item = &Host> {
         self.scope.inventory.hosts.iter().filter(|host| self.limit.is_empty() || self.limit.contains(&host.name))
-    }
-
-    /// Whether the pass activates the files of its inventory on the members, other than as part of a restore.
-    pub(crate) fn applies_inventory(&self) -> bool {
-        let activates_files = self.playbook.has_task(|task| matches!(task, HostTaskKind::Activate(_)));
-        activates_files && self.scope.restore.is_none()
     }
 
     /// Whether it restores the cluster on other hosts than before.

@@ -2,7 +2,7 @@
 
 use super::evidence::Halt;
 use super::next_pass::Remark;
-use super::pass::{Pass, Step};
+use super::pass::{Draft, Step};
 use crate::planner::planning::Planning;
 use crate::playbook::Playbook;
 use crate::tasks::{ControllerTaskKind, WriteKeys};
@@ -10,7 +10,7 @@ use backup::Wanted;
 
 /// Plans writing the wanted keys of a backup into the running cluster, and tells the user what becomes of each key. Returns no
 /// pass if there is nothing to write. Refuses during an unfinished restore.
-pub(super) fn plan_put_back(planning: &mut Planning<'_>, wanted_keys: &Wanted) -> Result<Vec<Pass>, Halt> {
+pub(super) fn plan_put_back(planning: &mut Planning<'_>, wanted_keys: &Wanted) -> Result<Vec<Draft>, Halt> {
     let request = planning.request;
     if let Some(unfinished_restore) = planning.cluster.unfinished_restore() {
         return Err(unfinished_restore.into());
@@ -25,5 +25,5 @@ pub(super) fn plan_put_back(planning: &mut Planning<'_>, wanted_keys: &Wanted) -
     }
     let task = ControllerTaskKind::WriteKeys(WriteKeys(put_back.writes.clone()));
     let playbook = Playbook::of_task("Put keys back", task);
-    Ok(vec![Pass::new(Step::Play, playbook, &request.inventory)])
+    Ok(vec![Draft::new(Step::Play, playbook, &request.inventory)])
 }

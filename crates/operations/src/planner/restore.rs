@@ -23,7 +23,7 @@ use self::traffic::describe_traffic_of_recovery;
 use self::undo::{plan_discarding_of_old_data, plan_undo};
 use super::evidence::{Evidence, Halt, Need, Origin, refused};
 use super::next_pass::Remark;
-use super::pass::{Edit, Pass, Step};
+use super::pass::{Draft, Edit, Step};
 use crate::planner::planning::Planning;
 use crate::playbook::Playbook;
 use crate::request::Data;
@@ -55,7 +55,7 @@ impl Origin {
 
 /// Plans the pass that gives all hosts of the inventory the requested data. `gone_hosts` are former members that the user has
 /// declared gone: they take no part, so they must not run or start again with the old data.
-pub(super) fn plan_restore(planning: &mut Planning<'_>, data: &Data, gone_hosts: &[Host]) -> Result<Pass, Halt> {
+pub(super) fn plan_restore(planning: &mut Planning<'_>, data: &Data, gone_hosts: &[Host]) -> Result<Draft, Halt> {
     let Planning { request, cluster, evidence, .. } = *planning;
     let inventory = &request.inventory;
     require_no_running_member(evidence, gone_hosts)?;
@@ -93,7 +93,7 @@ pub(super) fn plan_restore(planning: &mut Planning<'_>, data: &Data, gone_hosts:
 
 /// Plans the pass that leaves the cluster with the requested data: a backup, the data of a surviving member, the data from before
 /// the last restore, or only the current data.
-fn plan_pass_for_data(planning: &mut Planning<'_>, data: &Data, gone_hosts: &[Host]) -> Result<Pass, Halt> {
+fn plan_pass_for_data(planning: &mut Planning<'_>, data: &Data, gone_hosts: &[Host]) -> Result<Draft, Halt> {
     match data {
         Data::Backup { name, again, other_cluster } => {
             let wanted = RequestedBackup { name: name.as_deref(), again: *again, allows_other_cluster: *other_cluster };
@@ -106,7 +106,7 @@ fn plan_pass_for_data(planning: &mut Planning<'_>, data: &Data, gone_hosts: &[Ho
 }
 
 /// Builds the pass that carries out, undoes or cancels a restore, which is an outage. `loss` is the text that the user confirms.
-pub(super) fn build_restore_pass(restore: Restore, inventory: &Arc<Inventory>, loss: &str) -> Result<Pass, Halt> {
+pub(super) fn build_restore_pass(restore: Restore, inventory: &Arc<Inventory>, loss: &str) -> Result<Draft, Halt> {
     let record = &restore.record;
     let playbook_name = match restore.action {
         Action::Undo => "restore-undo",
@@ -116,7 +116,7 @@ pub(super) fn build_restore_pass(restore: Restore, inventory: &Arc<Inventory>, l
         Action::Restore => "restore",
     };
     let step = Step::Restore { action: restore.action, number: record.number, sha256: record.sha256.clone() };
-    let mut pass = Pass::new(step, Playbook::built_in(playbook_name)?, inventory);
+    let mut pass = Draft::new(step, Playbook::built_in(playbook_name)?, inventory);
     pass.outage = true;
     pass.loss = Some(loss.to_owned());
     pass.scope.restore = Some(restore);
@@ -124,8 +124,8 @@ pub(super) fn build_restore_pass(restore: Restore, inventory: &Arc<Inventory>, l
 }
 
 /// Builds a pass that does nothing on the hosts.
-fn build_empty_pass(playbook_name: &str, inventory: &Arc<Inventory>) -> Pass {
-    Pass::new(Step::Play, Playbook::new(playbook_name, Vec::new()), inventory)
+fn build_empty_pass(playbook_name: &str, inventory: &Arc<Inventory>) -> Draft {
+    Draft::new(Step::Play, Playbook::new(playbook_name, Vec::new()), inventory)
 }
 
 /// Refuses a restore if a host of the inventory does not answer. It could come back with the old data.
@@ -191,7 +191,7 @@ fn plan_only_inventory_edit(
     record: &RestoreRecord,
     gone_hosts: &[Host],
     remarks: &mut Vec<Remark>,
-) -> Pass {
+) -> Draft {
     remarks.push(Remark::Warning(format!(
         "{record} is complete already, so only the inventory changes; `etcd-ha restore FILE --again` restores once more"
     )));

@@ -14,10 +14,9 @@ use super::deploy::peer_addresses::insert_peer_address_passes;
 use super::evidence::{Evidence, Halt, refused};
 use super::guards::client_effects::{check_client_effects, check_client_effects_of_deploy, list_offer_changes};
 use super::next_pass::Remark;
-use super::pass::{Pass, Step};
+use super::pass::{Draft, Step};
 use crate::planner::planning::Planning;
-use crate::playbook::{Playbook, Tasks};
-use crate::tasks::HostTaskKind;
+use crate::playbook::Recipe;
 use diagnosis::refusal::ConnectionObstacle;
 use model::cluster::Cluster;
 use model::cluster::last_deploy::{HostRollback, RollbackScope};
@@ -101,7 +100,7 @@ fn differ_in_shared_keys(specs: &[&Deployed]) -> bool {
 }
 
 /// The keys to which the pass gives their earlier values, each with its host.
-fn list_key_changes(inventory: &Inventory, members: &[Member<'_>], pass: &Pass) -> Vec<(String, KeyChange)> {
+fn list_key_changes(inventory: &Inventory, members: &[Member<'_>], pass: &Draft) -> Vec<(String, KeyChange)> {
     let targets: Vec<&Deployed> = members.iter().filter_map(|member| member.target).collect();
     let mut key_changes = Vec::new();
     for member in members.iter().filter(|member| pass.find_planned_host(member.host).is_some()) {
@@ -119,7 +118,7 @@ fn list_key_changes(inventory: &Inventory, members: &[Member<'_>], pass: &Pass) 
 
 /// Plans the return to the members' settings from before the last deploy.
 /// `last_applied` is the user's `--last-applied`, which skips deploys that failed before they changed a member.
-pub(super) fn plan_rollback(planning: &mut Planning<'_>, last_applied: bool) -> Result<Vec<Pass>, Halt> {
+pub(super) fn plan_rollback(planning: &mut Planning<'_>, last_applied: bool) -> Result<Vec<Draft>, Halt> {
     let Planning { request, cluster, evidence, .. } = *planning;
     let scope = choose_rollback_scope(cluster, evidence, last_applied)?;
     let members = select_members(cluster, &request.limit, scope);
@@ -133,7 +132,7 @@ pub(super) fn plan_rollback(planning: &mut Planning<'_>, last_applied: bool) -> 
     } else {
         plan_rollback_to_kept_files(planning, &members, scope)?
     };
-    pass.playbook.host_tasks_mut().for_each(|task| task.set_occasion(&Occasion::Rollback));
+    pass.playbook.settings.occasion = Some(Occasion::Rollback);
     pass.key_changes = list_key_changes(cluster.inventory, &members, &pass);
     announce_rollback(planning, &members, scope, &mut pass);
 
@@ -168,7 +167,7 @@ fn find_scope_of_last_applied_change(cluster: &Cluster<'_>) -> RollbackScope {
 }
 
 /// Tells the user what the rollback `pass` will do, and warns of silent hosts: those that do not answer.
-fn announce_rollback(planning: &mut Planning<'_>, members: &[Member<'_>], scope: RollbackScope, pass: &mut Pass) {
+fn announce_rollback(planning: &mut Planning<'_>, members: &[Member<'_>], scope: RollbackScope, pass: &mut Draft) {
     let silent_hosts = find_silent_hosts(planning.cluster);
     planning.remarks.extend(silent_hosts.iter().map(|host| warn_of_silent_host(host)));
     if silent_hosts.iter().any(|host| pass.find_planned_host(host).is_some()) {
@@ -181,7 +180,12 @@ fn announce_rollback(planning: &mut Planning<'_>, members: &[Member<'_>], scope:
 
 /// Tells the user which deploy the rollback undoes, and which members keep a changed value. If the rollback only cleans up after
 /// a failed deploy, says so instead, and adds a closing note on how to undo the change before.
-fn announce_what_is_undone(planning: &mut Planning<'_>, members: &[Member<'_>], scope: RollbackScope, pass: &mut Pass) {
+fn announce_what_is_undone(
+    planning: &mut Planning<'_>,
+    members: &[Member<'_>],
+    scope: RollbackScope,
+    pass: &mut Draft,
+) {
     let Planning { request, cluster, .. } = *planning;
     let last_applied_deploy = cluster.deploy_to_undo();
     if scope == RollbackScope::CleanUp {
@@ -209,15 +213,15 @@ fn plan_rollback_to_kept_files(
     planning: &mut Planning<'_>,
     members: &[Member<'_>],
     scope: RollbackScope,
-) -> Result<Pass, Halt> {
+) -> Result<Draft, Halt> {
     let request = planning.request;
     let inventory = Arc::new(build_earlier_inventory(planning, members, scope));
-    let mut playbook = choose_playbook_for_kept_files(&inventory, members, scope)?;
-    tell_tasks_what_to_undo(&mut playbook, scope);
+    let mut recipe = choose_recipe_for_kept_files(&inventory, members, scope)?;
+    recipe.settings.rollback_scope = Some(scope);
     // A host may have had another name in the earlier inventory.
     let selected_hosts = request.limit.iter().filter_map(|name| request.inventory.host(name));
     let limit = list_host_names_in(&inventory, selected_hosts);
-    let mut pass = Pass::new(Step::Play, playbook, &inventory).with_host_limit(&limit);
+    let mut pass = Draft::new(Step::Play, recipe, &inventory).with_host_limit(&limit);
 
     let changes_for_clients = list_offer_changes(planning.cluster, &inventory, |host, present_facts| {
         predict_offer_after_rollback(&pass, members, host, present_facts)
@@ -229,7 +233,7 @@ fn plan_rollback_to_kept_files(
 /// Returns what the host offers its clients (addresses, protocols and logins) once the rollback `pass` has activated its earlier
 /// files. `None` if the pass skips the host, or if the offer is unknown.
 fn predict_offer_after_rollback(
-    pass: &Pass,
+    pass: &Draft,
     members: &[Member<'_>],
     host: &Host,
     present_facts: &HostFacts,
@@ -241,17 +245,17 @@ fn predict_offer_after_rollback(
 
 /// Chooses the playbook for a rollback to files that the hosts have kept. `rollback` only activates those files. `earlier-spec` also
 /// brings back the backup job, the firewall, and the host's record of its settings.
-fn choose_playbook_for_kept_files(
+fn choose_recipe_for_kept_files(
     inventory: &Inventory,
     members: &[Member<'_>],
     scope: RollbackScope,
-) -> Result<Playbook, Halt> {
+) -> Result<Recipe, Halt> {
     // The last deploy failed before it changed a member, so only its leftovers have to go.
     if scope == RollbackScope::CleanUp {
-        return clean_up_playbook(members, inventory);
+        return choose_recipe_for_clean_up(members, inventory);
     }
     if members.iter().any(Member::changes_more_than_files) {
-        return Ok(Playbook::built_in("earlier-spec")?);
+        return Ok(Recipe::built_in("earlier-spec")?);
     }
     // A host whose active files are the earlier ones already still needs its record set back, but not its backup job.
     let changes_only_its_record = |member: &Member<'_>| {
@@ -259,20 +263,9 @@ fn choose_playbook_for_kept_files(
         matches!(member.rollback, HostRollback::KeptFiles(_)) && !activates_other_files
     };
     if members.iter().any(changes_only_its_record) {
-        return Ok(Playbook::built_in("earlier-spec")?.without_backup_job());
+        return Ok(Recipe::built_in("earlier-spec")?.without_backup_job());
     }
-    Ok(Playbook::built_in("rollback")?)
-}
-
-/// Tells the tasks that check and activate a host's previous files which change the rollback undoes.
-fn tell_tasks_what_to_undo(playbook: &mut Playbook, scope: RollbackScope) {
-    for task in playbook.host_tasks_mut() {
-        match task {
-            HostTaskKind::CheckPrevious(check) => check.activation.scope = scope,
-            HostTaskKind::ActivatePrevious(activation) => activation.scope = scope,
-            _ => {}
-        }
-    }
+    Ok(Recipe::built_in("rollback")?)
 }
 
 /// Plans a rollback for which a host cannot use kept files. It is an ordinary deploy of the earlier settings, limited to the hosts
@@ -281,18 +274,16 @@ fn plan_rollback_with_new_files(
     planning: &mut Planning<'_>,
     members: &[Member<'_>],
     scope: RollbackScope,
-) -> Result<Pass, Halt> {
+) -> Result<Draft, Halt> {
     planning.cluster.require_valid_ca()?;
     let inventory = Arc::new(build_inventory_for_new_files(planning, members, scope));
 
-    let mut playbook = Playbook::built_in("deploy")?;
+    let mut recipe = Recipe::built_in("deploy")?;
     // The backup job stays as it is if the deploy has changed only the members' own files.
-    if !members.iter().any(Member::changes_more_than_files) {
-        playbook = playbook.without_backup_job();
-    }
+    recipe.sets_up_backup_job = members.iter().any(Member::changes_more_than_files);
     let changed_hosts = members.iter().filter(|member| member.target.is_some()).map(|member| member.host);
     let limit = list_host_names_in(&inventory, changed_hosts);
-    let mut pass = Pass::new(Step::Deploy, playbook, &inventory).with_host_limit(&limit);
+    let mut pass = Draft::new(Step::Deploy, recipe, &inventory).with_host_limit(&limit);
     pass.client_effects = check_client_effects_of_deploy(planning, &pass)?;
     Ok(pass)
 }
@@ -313,19 +304,12 @@ fn build_inventory_for_new_files(
     inventory.at(earlier_version.clone())
 }
 
-/// The playbook that cleans up after a failed deploy. It restarts only members whose last change is not confirmed, since the reason
+/// The recipe that cleans up after a failed deploy. It restarts only members whose last change is not confirmed, since the reason
 /// for any other restart is not that deploy.
-fn clean_up_playbook(members: &[Member<'_>], inventory: &Inventory) -> Result<Playbook, Halt> {
+fn choose_recipe_for_clean_up(members: &[Member<'_>], inventory: &Inventory) -> Result<Recipe, Halt> {
     let unconfirmed = members.iter().filter(|member| member.facts.kept().is_some());
     let unconfirmed_names = list_host_names_in(inventory, unconfirmed.map(|member| member.host));
-    let mut playbook = Playbook::built_in("clean-up")?;
-    for play in &mut playbook.plays {
-        let Tasks::Hosts { hosts, tasks, .. } = &mut play.tasks else { continue };
-        if tasks.iter().any(|named| matches!(named.task, HostTaskKind::Restart(_))) {
-            *hosts = Some(unconfirmed_names.clone());
-        }
-    }
-    Ok(playbook)
+    Ok(Recipe { restarted_hosts: Some(unconfirmed_names), ..Recipe::built_in("clean-up")? })
 }
 
 /// The names that these hosts have in another inventory.

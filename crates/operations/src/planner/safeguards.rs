@@ -10,7 +10,7 @@ use self::external::{lift_peer_name, refuse_access_for_whole_ca, refuse_open_pee
 use super::deploy::peer_addresses::plan_checks_of;
 use super::evidence::{Evidence, Halt};
 use super::guards::credentials::{ask_for_pki_folder, find_obstacle_to_signing};
-use super::pass::{Pass, Step};
+use super::pass::{Draft, Step};
 use crate::planner::planning::Planning;
 use crate::request::Intent;
 use crate::tasks::{Issued, require_tls_fit};
@@ -26,12 +26,12 @@ const RESTORE_OPENS_PEER_PORT: &str = "this machine cannot give all members a pe
     port for peers admits clients until a deploy with the CA key";
 
 /// Decides which safeguards the members have after each pass, and adds the passes that a deploy needs for new ones.
-pub(super) fn plan_safeguards(planning: &mut Planning<'_>, passes: &mut Vec<Pass>) -> Result<(), Halt> {
+pub(super) fn plan_safeguards(planning: &mut Planning<'_>, passes: &mut Vec<Draft>) -> Result<(), Halt> {
     let cluster = planning.cluster;
     if planning.request.inventory.has_pods() {
         return Ok(());
     }
-    for pass in passes.iter_mut().filter(|pass| pass.playbook.stages_config()) {
+    for pass in passes.iter_mut().filter(|pass| pass.stages_config()) {
         let drops_name = must_restore_drop_peer_name(planning, pass)?;
         if drops_name {
             pass.warnings.push(RESTORE_OPENS_PEER_PORT.to_owned());
@@ -53,8 +53,8 @@ pub(super) fn plan_safeguards(planning: &mut Planning<'_>, passes: &mut Vec<Pass
 fn put_before_deploy(
     cluster: &Cluster<'_>,
     evidence: &Evidence,
-    first: Pass,
-    passes: &mut Vec<Pass>,
+    first: Draft,
+    passes: &mut Vec<Draft>,
 ) -> Result<(), Halt> {
     let mut checks = None;
     if let Some(deploy) = passes.iter().find(|pass| pass.applies_inventory()) {
@@ -90,7 +90,7 @@ fn deploys_own_members(planning: &Planning<'_>) -> bool {
 
 /// Whether the pass is a restore that cannot give each member a peer certificate with the required name. Such members could not
 /// reach each other, and a rescue must not wait for the CA key.
-fn must_restore_drop_peer_name(planning: &Planning<'_>, pass: &Pass) -> Result<bool, Halt> {
+fn must_restore_drop_peer_name(planning: &Planning<'_>, pass: &Draft) -> Result<bool, Halt> {
     let cluster = planning.cluster;
     if pass.scope.restore.is_none() {
         return Ok(false);
@@ -113,7 +113,7 @@ fn must_restore_drop_peer_name(planning: &Planning<'_>, pass: &Pass) -> Result<b
 
 /// Gives the hosts of the pass that have no member the safeguards that the cluster's members have. With `drops_name`, all hosts get
 /// them without the requirement of a name.
-fn give_new_members_safeguards_of_others(cluster: &Cluster<'_>, pass: &mut Pass, drops_name: bool) {
+fn give_new_members_safeguards_of_others(cluster: &Cluster<'_>, pass: &mut Draft, drops_name: bool) {
     let members = list_configured_members(cluster);
     if members.is_empty() {
         return;

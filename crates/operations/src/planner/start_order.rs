@@ -5,11 +5,10 @@
 
 use super::evidence::{Evidence, Halt, refused};
 use super::next_pass::Remark;
-use super::pass::Pass;
+use super::pass::Draft;
 use crate::planner::planning::Planning;
-use crate::playbook::{AdviceAfterFailure, Play, Tasks};
+use crate::playbook::{Play, StartOrder};
 use crate::request::Intent;
-use crate::tasks::HostTaskKind;
 use diagnosis::command::Command;
 use diagnosis::refusal::ChangeObstacle;
 use model::cluster::Cluster;
@@ -94,20 +93,11 @@ fn count_voters_without_quorum(cluster: &Cluster<'_>) -> Option<usize> {
     Some(health.voters())
 }
 
-fn starts_members(play: &Play) -> bool {
-    let is_for_all_hosts = matches!(play.tasks, Tasks::Hosts { hosts: None, .. });
-    is_for_all_hosts
-        && play.has_task(|task| match task {
-            HostTaskKind::Start(start) => !start.new,
-            HostTaskKind::Restart(_) => true,
-            _ => false,
-        })
-}
-
 /// Has the first pass that starts members begin with the newest log, and with only as many others as the quorum lacks.
-pub(super) fn start_newest_log_first(planning: &mut Planning<'_>, passes: &mut [Pass]) -> Result<(), Halt> {
+pub(super) fn start_newest_log_first(planning: &mut Planning<'_>, passes: &mut [Draft]) -> Result<(), Halt> {
     let request = planning.request;
-    let Some(pass) = passes.iter_mut().find(|pass| pass.playbook.plays.iter().any(starts_members)) else {
+    let Some(pass) = passes.iter_mut().find(|pass| pass.playbook.build().plays().iter().any(Play::starts_members))
+    else {
         return Ok(());
     };
     if pass.scope.restore.is_some() || pass.outage {
@@ -143,24 +133,14 @@ pub(super) fn start_newest_log_first(planning: &mut Planning<'_>, passes: &mut [
     );
     let (first_hosts, later_hosts) =
         hosts.into_iter().partition(|name| logs.running.contains(name) || to_start.contains(name));
-    split_starting_play(pass, first_hosts, later_hosts, advice);
+    pass.playbook.start_order = Some(StartOrder { first_hosts, later_hosts, advice });
     Ok(())
 }
 
 /// Goes on with the hosts that the user has chosen. That is also the way out if the newest member does not come up.
-fn start_without_newest(pass: &mut Pass, logs: &DifferingLogs, remarks: &mut Vec<Remark>) {
+fn start_without_newest(pass: &mut Draft, logs: &DifferingLogs, remarks: &mut Vec<Remark>) {
     // The check of all members would wait for the newest one.
-    pass.playbook = pass.playbook.clone().without_health();
+    pass.playbook.checks_health = false;
     let warning = format!("{} has the newest log, so this start {}", logs.newest, logs.describe_loss());
     remarks.push(Remark::Warning(warning));
-}
-
-/// Runs the play that starts members twice. The engine ends a play once its members serve, and stops after one that has failed.
-fn split_starting_play(pass: &mut Pass, first_hosts: Vec<String>, later_hosts: Vec<String>, advice: String) {
-    let plays = &mut pass.playbook.plays;
-    let Some(position) = plays.iter().position(starts_members) else { return };
-    let first_play = Play { name: "Start a quorum with the newest log".to_owned(), ..plays[position].clone() };
-    plays[position] = plays[position].clone().on_hosts(later_hosts);
-    pass.playbook.advice_after_failure = Some(AdviceAfterFailure { play_name: first_play.name.clone(), text: advice });
-    plays.insert(position, first_play.on_hosts(first_hosts));
 }

@@ -6,10 +6,10 @@ use super::deploy::move_old::require_rolling_changes_possible;
 use super::evidence::{Evidence, Halt, refused};
 use super::guards::adopted::{find_adopted_hosts, require_hosts_fit_for_takeover};
 use super::next_pass::Remark;
-use super::pass::{Pass, Step};
+use super::pass::{Draft, Step};
 use super::repair::build_deployed_inventory;
 use crate::planner::planning::Planning;
-use crate::playbook::Playbook;
+use crate::playbook::Recipe;
 use crate::request::{Intent, TakeOver};
 use diagnosis::refusal::AdoptionObstacle;
 use hosts::fleet::TaskError;
@@ -54,7 +54,7 @@ pub(super) fn require_takeover_outage_allowed(take_over: TakeOver, cluster: &Clu
 
 /// Plans the takeover, which gives etcd-ha's systemd unit to the members that still have another tool's.
 /// `None` if no takeover is due. An optional takeover that is refused also yields `None`, with a warning.
-pub(super) fn plan_remaining_takeover(planning: &mut Planning<'_>) -> Result<Option<Pass>, Halt> {
+pub(super) fn plan_remaining_takeover(planning: &mut Planning<'_>) -> Result<Option<Draft>, Halt> {
     let Planning { request, evidence, .. } = *planning;
     if !is_takeover_due(request.take_over, planning.cluster, evidence) {
         return Ok(None);
@@ -92,15 +92,15 @@ fn is_takeover_optional(intent: &Intent, evidence: &Evidence) -> bool {
 
 /// Plans the pass that replaces another tool's systemd unit with etcd-ha's on all adopted members. They keep their version and
 /// settings. Refuses if a host is unfit, if its etcd is too old, or if the restarts are an outage that the user has not allowed.
-fn plan_takeover(planning: &mut Planning<'_>) -> Result<Pass, Halt> {
+fn plan_takeover(planning: &mut Planning<'_>) -> Result<Draft, Halt> {
     let Planning { request, cluster, .. } = *planning;
     require_hosts_fit_for_takeover(cluster, &find_adopted_hosts(cluster), planning.remarks)?;
     require_rolling_changes_possible(&request.inventory, cluster)?;
     warn_of_versions_in_takeover(&request.inventory.version, cluster, planning.remarks);
-    let playbook = Playbook::built_in("deploy")?.without_backup_job();
+    let playbook = Recipe::built_in("deploy")?.without_backup_job();
     require_takeover_outage_allowed(request.take_over, cluster)?;
     let deployed_inventory = Arc::new(build_deployed_inventory(cluster));
-    let mut pass = Pass::new(Step::TakeOver, playbook, &deployed_inventory);
+    let mut pass = Draft::new(Step::TakeOver, playbook, &deployed_inventory);
     pass.outage = is_takeover_an_outage(cluster);
     pass.decides_again = true;
     Ok(pass)
@@ -157,7 +157,7 @@ fn warn_of_hosts_with_other_version(cluster: &Cluster<'_>, kept_version: &Versio
 
 /// Tells the user if a takeover of adopted members will follow these passes. It is planned only after they have run, so the plan
 /// does not show it.
-pub(super) fn announce_following_takeover(planning: &mut Planning<'_>, take_over: TakeOver, passes: &[Pass]) {
+pub(super) fn announce_following_takeover(planning: &mut Planning<'_>, take_over: TakeOver, passes: &[Draft]) {
     let Some(last_pass) = passes.last() else { return };
     if !may_precede_takeover(last_pass) {
         return;
@@ -169,7 +169,7 @@ pub(super) fn announce_following_takeover(planning: &mut Planning<'_>, take_over
 
 /// Whether a takeover can follow the pass. That needs a repair or a change of certificates or members, after which the run plans
 /// its next passes anew.
-fn may_precede_takeover(pass: &Pass) -> bool {
+fn may_precede_takeover(pass: &Draft) -> bool {
     let plans_anew_afterwards = pass.decides_again;
     plans_anew_afterwards && matches!(pass.step, Step::Repair(..) | Step::ChangePki(_) | Step::Join(_) | Step::Leave(_))
 }

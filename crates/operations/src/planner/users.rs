@@ -2,14 +2,13 @@
 
 use super::absent_hosts::plan_report_of_prevented_work;
 use super::certificates::recorded_clients::list_clients_missing_in_folder;
-use super::closing::{close_connections_after, leave_closing_to_last_pass};
 use super::evidence::{Evidence, Halt, Need, or_ask, refused};
 use super::next_pass::Remark;
-use super::pass::{Pass, Step};
+use super::pass::{Draft, Step};
 use crate::planner::planning::Planning;
-use crate::playbook::Playbook;
+use crate::playbook::{Closing, Playbook};
 use crate::request::{Intent, Request};
-use crate::tasks::{ApplyUsers, ControllerTaskKind, HostTaskKind, require_rights_to_hold};
+use crate::tasks::{ApplyUsers, ControllerTaskKind, require_rights_to_hold};
 use diagnosis::refusal::ConnectionObstacle;
 use etcd::users::{AuthRequest, PasswordCheck, UserTable};
 use hosts::fleet::users::find_obstacle_to_passwords;
@@ -24,10 +23,10 @@ const APPLY_USERS: &str = "Apply users and rights";
 
 /// Adds a last pass to a deploy if etcd's users differ from the inventory's or cannot be read yet, or if the connections of clients
 /// have to be closed. What that pass would refuse is refused now, before the other passes change anything. A restore only gets a note.
-pub(super) fn add_pass_for_users(planning: &mut Planning<'_>, passes: &mut Vec<Pass>) -> Result<(), Halt> {
+pub(super) fn add_pass_for_users(planning: &mut Planning<'_>, passes: &mut Vec<Draft>) -> Result<(), Halt> {
     let Planning { request, cluster, .. } = *planning;
     note_users_of_restored_data(request, passes);
-    if !is_deploy(request, passes) {
+    if !is_deploy(request, passes.iter().any(Draft::applies_inventory)) {
         return Ok(());
     }
     // This also concerns an inventory that has lost all of `clients`.
@@ -35,7 +34,7 @@ pub(super) fn add_pass_for_users(planning: &mut Planning<'_>, passes: &mut Vec<P
         let survey = or_ask(planning.evidence.cluster.users.as_ref(), || Need::Users)?;
         require_rights_to_hold(cluster, survey.as_ref().map(|survey| &survey.table))?;
     }
-    let mut pass = Pass::new(Step::Users, Playbook::new(APPLY_USERS, Vec::new()), &request.inventory);
+    let mut pass = Draft::new(Step::Users, Playbook::new(APPLY_USERS, Vec::new()), &request.inventory);
     let mut takes_access = false;
     let mut blocking_hosts = Vec::new();
     if request.inventory.users.is_declared() {
@@ -43,18 +42,21 @@ pub(super) fn add_pass_for_users(planning: &mut Planning<'_>, passes: &mut Vec<P
         blocking_hosts = skip_passes_that_unreached_hosts_block(cluster, &mut task, passes)?;
         if review_changes(planning, &mut task, passes, &mut pass)? {
             takes_access = task.closes_connections;
-            pass.playbook = Playbook::of_task(APPLY_USERS, ControllerTaskKind::ApplyUsers(task));
+            pass.playbook.base = Playbook::of_task(APPLY_USERS, ControllerTaskKind::ApplyUsers(task));
         }
     }
     let mut hosts_with_open_watches = Vec::new();
     if let Some(closing) = ClosingPlan::of(cluster, takes_access, &list_leaving_members(passes)) {
-        leave_closing_to_last_pass(passes);
-        close_connections_after(&mut pass, &closing, &request.limit);
         if closing.sets_marks {
-            hosts_with_open_watches = closing.unreached_hosts;
+            hosts_with_open_watches.clone_from(&closing.unreached_hosts);
         }
+        close_connections_in_last_pass(
+            passes,
+            &mut pass,
+            Closing { plan: closing, restart_limit: request.limit.clone() },
+        );
     }
-    if pass.playbook.plays.is_empty() {
+    if pass.playbook.build().plays().is_empty() {
         return Ok(());
     }
     // With `--limit`, move the deploy's final health check behind the users. A dead host outside of the limit fails that check,
@@ -62,7 +64,8 @@ pub(super) fn add_pass_for_users(planning: &mut Planning<'_>, passes: &mut Vec<P
     if !request.limit.is_empty()
         && let Some(deploy) = passes.last_mut()
     {
-        pass.playbook.plays.extend(deploy.playbook.plays.pop_if(|play| play.checks_health()));
+        pass.playbook.final_check = deploy.playbook.build().plays().last().filter(|play| play.checks_health()).cloned();
+        deploy.playbook.defers_final_check = true;
     }
     passes.push(pass);
     if !blocking_hosts.is_empty() {
@@ -76,7 +79,20 @@ pub(super) fn add_pass_for_users(planning: &mut Planning<'_>, passes: &mut Vec<P
     Ok(())
 }
 
-fn list_leaving_members(passes: &[Pass]) -> Vec<&str> {
+/// A member whose connections cannot be closed must not hold up the permissions that the last pass takes away.
+fn close_connections_in_last_pass(earlier_passes: &mut [Draft], last_pass: &mut Draft, closing: Closing) {
+    for pass in earlier_passes {
+        pass.playbook.closes_marked_connections = false;
+    }
+    for host in &closing.plan.unreached_hosts {
+        last_pass.warnings.push(format!(
+            "`{host}` does not answer, or is not in the inventory; if its member runs, open watches there keep their old rights until a deploy reaches it"
+        ));
+    }
+    last_pass.playbook.closing = Some(closing);
+}
+
+fn list_leaving_members(passes: &[Draft]) -> Vec<&str> {
     let mut members = Vec::new();
     for pass in passes {
         if let Step::Leave(member) = &pass.step {
@@ -87,10 +103,10 @@ fn list_leaving_members(passes: &[Pass]) -> Vec<&str> {
 }
 
 /// Whether the request applies the inventory. The user's own copy of the playbook `deploy` does that, too.
-pub(super) fn is_deploy(request: &Request, passes: &[Pass]) -> bool {
+pub(super) fn is_deploy(request: &Request, do_passes_apply_inventory: bool) -> bool {
     match request.intent {
         Intent::Deploy { .. } => true,
-        Intent::Playbook(_) => passes.iter().any(Pass::applies_inventory),
+        Intent::Playbook(_) => do_passes_apply_inventory,
         _ => false,
     }
 }
@@ -100,7 +116,7 @@ pub(super) fn is_deploy(request: &Request, passes: &[Pass]) -> bool {
 fn skip_passes_that_unreached_hosts_block(
     cluster: &Cluster<'_>,
     task: &mut ApplyUsers,
-    passes: &mut Vec<Pass>,
+    passes: &mut Vec<Draft>,
 ) -> Result<Vec<String>, Halt> {
     let Some(survey) = &task.survey else { return Ok(Vec::new()) };
     let unreached_hosts = passes.iter().flat_map(|pass| &pass.unreached_hosts);
@@ -123,8 +139,8 @@ fn skip_passes_that_unreached_hosts_block(
 fn review_changes(
     planning: &mut Planning<'_>,
     task: &mut ApplyUsers,
-    earlier_passes: &mut [Pass],
-    own_pass: &mut Pass,
+    earlier_passes: &mut [Draft],
+    own_pass: &mut Draft,
 ) -> Result<bool, Halt> {
     let Planning { request, cluster, .. } = *planning;
     let Some(survey) = &task.survey else {
@@ -154,7 +170,7 @@ fn review_changes(
 }
 
 /// Says which passwords the plan replaces. The user has to know before the question, and the end of a long run must not hide it.
-fn announce_new_passwords(request: &Request, plan: &UserPlan, pass: &mut Pass, remarks: &mut Vec<Remark>) {
+fn announce_new_passwords(request: &Request, plan: &UserPlan, pass: &mut Draft, remarks: &mut Vec<Remark>) {
     let users: Vec<String> = plan.list_users_with_new_password().into_iter().map(common::words::quoted).collect();
     if users.is_empty() {
         return;
@@ -186,7 +202,7 @@ fn prepare_task(planning: &Planning<'_>) -> Result<ApplyUsers, Halt> {
 }
 
 /// Returns the versions that the passes give to members, and the members that they remove.
-fn collect_planned_versions(passes: &[Pass]) -> PlannedVersions<'_> {
+fn collect_planned_versions(passes: &[Draft]) -> PlannedVersions<'_> {
     let mut planned = PlannedVersions { leaving: list_leaving_members(passes), ..PlannedVersions::default() };
     for pass in passes {
         if let Some(version) = pass.version() {
@@ -297,16 +313,14 @@ fn is_deploy_of_its_own(cluster: &Cluster<'_>, evidence: &Evidence, survey: &Use
 
 /// Has the hosts record this deploy even if no key of the inventory has changed, as with a new password in the same file.
 /// A rollback would otherwise undo the deploy before this one.
-fn record_deploy_on_hosts(passes: &mut [Pass]) {
-    for task in passes.iter_mut().flat_map(|pass| pass.playbook.host_tasks_mut()) {
-        if let HostTaskKind::Activate(activation) = task {
-            activation.always_records_deploy = true;
-        }
+fn record_deploy_on_hosts(passes: &mut [Draft]) {
+    for pass in passes {
+        pass.playbook.settings.always_records_deploy = true;
     }
 }
 
 /// Tells the user after a restore that users and rights are part of the data.
-fn note_users_of_restored_data(request: &Request, passes: &mut [Pass]) {
+fn note_users_of_restored_data(request: &Request, passes: &mut [Draft]) {
     if !request.inventory.users.is_declared() {
         return;
     }

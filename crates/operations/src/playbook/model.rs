@@ -1,12 +1,12 @@
 //! The contents of a playbook.
 
-use crate::tasks::{ControllerTaskKind, HostTaskKind, Mode, Snapshot};
+use crate::tasks::{ControllerTaskKind, HostTaskKind, Mode};
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct Playbook {
     pub name: String,
-    /// The plays, in order. A failure ends the playbook after its play.
-    pub plays: Vec<Play>,
+    /// Private, so that a variant of a playbook can only come from a [`Recipe`](super::Recipe).
+    plays: Vec<Play>,
     /// Whether too many members stay down for a quorum, even if the playbook succeeds. No member can become healthy then, so the
     /// engine does not wait for that. Only a repair sets it.
     pub expects_no_quorum: bool,
@@ -29,23 +29,24 @@ impl Playbook {
     /// A playbook with one task on the controller.
     #[must_use]
     pub fn of_task(name: &str, task: ControllerTaskKind) -> Self {
-        let tasks = Tasks::Controller(vec![NamedTask { title: None, task }]);
-        Self::new(name, vec![Play { name: name.to_owned(), tasks }])
+        Self::new(name, vec![Play::on_controller(name, task)])
     }
 
     /// A playbook with one task, which runs on all hosts at once.
     #[must_use]
     pub fn of_host_task(name: &str, task: HostTaskKind) -> Self {
-        let tasks = vec![NamedTask { title: None, task }];
-        let tasks = Tasks::Hosts { hosts: None, mode: Mode::Parallel, tasks, hooks: Hooks::default() };
-        Self::new(name, vec![Play { name: name.to_owned(), tasks }])
+        Self::new(name, vec![Play::in_parallel(name, [task])])
     }
 
-    /// The playbook without the plays that check the cluster's health, for a step that others follow.
+    /// The plays, in order. A failure ends the playbook after its play.
     #[must_use]
-    pub fn without_health(mut self) -> Self {
-        self.plays.retain(|play| !play.checks_health());
-        self
+    pub fn plays(&self) -> &[Play] {
+        &self.plays
+    }
+
+    /// Whether it makes the staged files the members' active ones.
+    pub(crate) fn activates_files(&self) -> bool {
+        self.has_task(|task| matches!(task, HostTaskKind::Activate(_)))
     }
 
     /// Whether it gives hosts their configuration and certificates.
@@ -63,12 +64,11 @@ impl Playbook {
     /// Whether a play issues the certificates that are missing.
     #[must_use]
     pub fn issues_certificates(&self) -> bool {
-        self.plays.iter().any(|play| match &play.tasks {
-            Tasks::Controller(tasks) => {
-                tasks.iter().any(|named| matches!(named.task, ControllerTaskKind::Certificates(_)))
-            }
-            Tasks::Hosts { .. } => false,
-        })
+        self.has_controller_task(|task| matches!(task, ControllerTaskKind::Certificates(_)))
+    }
+
+    pub(crate) fn has_controller_task(&self, is_wanted: fn(&ControllerTaskKind) -> bool) -> bool {
+        self.plays.iter().any(|play| play.has_controller_task(is_wanted))
     }
 
     /// Whether a play has such a task for hosts.
@@ -87,23 +87,6 @@ impl Playbook {
         on_hosts.flatten().skip_while(|named| !matches!(named.task, HostTaskKind::Reboot(_))).count() == 1
     }
 
-    /// The playbook without the plays that set up scheduled backups.
-    #[must_use]
-    pub fn without_backup_job(mut self) -> Self {
-        let schedules = |named: &NamedTask<HostTaskKind>| matches!(named.task, HostTaskKind::ScheduleBackups(_));
-        self.plays.retain(|play| !matches!(&play.tasks, Tasks::Hosts { tasks, .. } if tasks.iter().any(schedules)));
-        self
-    }
-
-    /// Adds a snapshot before the first play that copies files to the hosts. A copy of a playbook cannot lack it that way.
-    pub fn take_snapshot_before_compaction(&mut self) {
-        let task = ControllerTaskKind::Snapshot(Snapshot::BEFORE_COMPACTION);
-        let plays = Self::of_task("Take a snapshot of the history", task).plays;
-        let stages_files = |play: &Play| play.has_task(|task| matches!(task, HostTaskKind::StageConfig(_)));
-        let position = self.plays.iter().position(stages_files).unwrap_or_default();
-        self.plays.splice(position..position, plays);
-    }
-
     /// Whether a play stops the members on all these hosts at once, which is an outage on purpose.
     #[must_use]
     pub fn stops_all(&self, all: &[&str]) -> bool {
@@ -117,37 +100,9 @@ impl Playbook {
         })
     }
 
-    /// The playbook with the host checks of a deploy in the place of those of a replacement.
-    #[must_use]
-    pub fn accepting_intact_data(mut self) -> Self {
-        for task in self.host_tasks_mut() {
-            if let HostTaskKind::Preflight(preflight) = task {
-                preflight.replaces = false;
-            }
-        }
-        self
-    }
-
-    /// The tasks for hosts in all plays, without hooks.
-    pub fn host_tasks_mut(&mut self) -> impl Iterator<Item = &mut HostTaskKind> {
-        let tasks = self.plays.iter_mut().flat_map(|play| match &mut play.tasks {
-            Tasks::Hosts { tasks, .. } => tasks.as_mut_slice(),
-            Tasks::Controller(_) => &mut [],
-        });
-        tasks.map(|named| &mut named.task)
-    }
-
     #[must_use]
     pub fn has_rolling_play(&self) -> bool {
-        self.plays.iter().any(|play| matches!(play.tasks, Tasks::Hosts { mode: Mode::Rolling, .. }))
-    }
-
-    /// The plays before the first rolling one, which check and prepare the hosts.
-    #[must_use]
-    pub fn preparation(mut self) -> Self {
-        let first = self.plays.iter().position(|play| matches!(play.tasks, Tasks::Hosts { mode: Mode::Rolling, .. }));
-        self.plays.truncate(first.unwrap_or(self.plays.len()));
-        self
+        self.plays.iter().any(Play::is_rolling)
     }
 }
 
@@ -192,6 +147,32 @@ pub struct NamedTask<T> {
 }
 
 impl Play {
+    pub(crate) fn on_controller(name: &str, task: ControllerTaskKind) -> Self {
+        Self { name: name.to_owned(), tasks: Tasks::Controller(vec![NamedTask { title: None, task }]) }
+    }
+
+    /// A play that runs on all hosts at once.
+    pub(crate) fn in_parallel(name: &str, tasks: impl IntoIterator<Item = HostTaskKind>) -> Self {
+        let tasks = tasks.into_iter().map(|task| NamedTask { title: None, task }).collect();
+        let tasks = Tasks::Hosts { hosts: None, mode: Mode::Parallel, tasks, hooks: Hooks::default() };
+        Self { name: name.to_owned(), tasks }
+    }
+
+    pub(super) fn is_rolling(&self) -> bool {
+        matches!(self.tasks, Tasks::Hosts { mode: Mode::Rolling, .. })
+    }
+
+    /// Whether the play starts or restarts the existing members of all hosts.
+    pub(crate) fn starts_members(&self) -> bool {
+        let is_for_all_hosts = matches!(self.tasks, Tasks::Hosts { hosts: None, .. });
+        is_for_all_hosts
+            && self.has_task(|task| match task {
+                HostTaskKind::Start(start) => !start.new,
+                HostTaskKind::Restart(_) => true,
+                _ => false,
+            })
+    }
+
     /// Whether the play has such a task for hosts.
     pub(crate) fn has_task(&self, is_wanted: fn(&HostTaskKind) -> bool) -> bool {
         let Tasks::Hosts { tasks, .. } = &self.tasks else { return false };
@@ -208,16 +189,19 @@ impl Play {
     }
 
     /// Limits the play to these hosts.
-    pub(crate) fn on_hosts(mut self, names: Vec<String>) -> Self {
+    pub(crate) fn limit_to(&mut self, names: &[String]) {
         if let Tasks::Hosts { hosts, .. } = &mut self.tasks {
-            *hosts = Some(names);
+            *hosts = Some(names.to_vec());
         }
-        self
+    }
+
+    pub(super) fn has_controller_task(&self, is_wanted: fn(&ControllerTaskKind) -> bool) -> bool {
+        let Tasks::Controller(tasks) = &self.tasks else { return false };
+        tasks.iter().any(|named| is_wanted(&named.task))
     }
 
     pub(crate) fn checks_health(&self) -> bool {
-        let Tasks::Controller(tasks) = &self.tasks else { return false };
-        tasks.iter().any(|named| matches!(named.task, ControllerTaskKind::Health(_)))
+        self.has_controller_task(|task| matches!(task, ControllerTaskKind::Health(_)))
     }
 }
 

@@ -12,7 +12,7 @@ pub(super) fn may_begin_during_wait(pass: &Pass, side_steps: &[SideStep], hosts:
         return false;
     }
     // The inventory is edited after the last play, so one play has to finish the wait.
-    if pass.edit.is_some() && pass.playbook.plays.iter().all(|play| play.only_prepares()) {
+    if pass.edit.is_some() && pass.playbook.plays().iter().all(|play| play.only_prepares()) {
         return false;
     }
     // Staging would begin a takeover.

@@ -1,19 +1,8 @@
-//! The tasks that the engine adds to each member's turn, and what commands tell tasks.
+//! The tasks that the engine adds to each member's turn.
 
 use super::{HostTaskKind, install::confirm, service::move_leadership, service::start, service::wait_healthy};
-use model::desired::next_record::Occasion;
 
 impl HostTaskKind {
-    /// Tells a task that checks or stores the member's spec why it runs.
-    pub(crate) fn set_occasion(&mut self, occasion: &Occasion) {
-        match self {
-            Self::Activate(task) => task.occasion = occasion.clone(),
-            Self::Preflight(task) => task.occasion = occasion.clone(),
-            Self::ScheduleBackups(task) => task.occasion = occasion.clone(),
-            _ => {}
-        }
-    }
-
     /// Moves leadership to another member before this one is taken down.
     pub(crate) fn move_leadership() -> Self {
         Self::MoveLeadership(move_leadership::MoveLeadership)

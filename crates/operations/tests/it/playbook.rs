@@ -94,8 +94,9 @@ fn every_playbook_is_embedded_and_valid() {
 #[test]
 fn the_procedure_of_a_deploy() {
     let plays: Vec<String> = parsed(embedded("deploy").unwrap())
-        .plays
-        .into_iter()
+        .plays()
+        .iter()
+        .cloned()
         .map(|play| match play.tasks {
             Tasks::Controller(tasks) => {
                 let names: Vec<&str> = tasks.iter().map(|task| task.task.name()).collect();
@@ -132,7 +133,7 @@ fn the_procedure_of_a_deploy() {
 
 #[test]
 fn forms_of_hosts_and_mode() {
-    let hosts = |lines: &str| match &parsed(&play(lines)).plays[0].tasks {
+    let hosts = |lines: &str| match &parsed(&play(lines)).plays()[0].tasks {
         Tasks::Hosts { hosts, mode, .. } => (hosts.clone(), *mode),
         Tasks::Controller(_) => panic!("{lines}"),
     };
@@ -147,12 +148,12 @@ fn forms_of_hosts_and_mode() {
         assert_eq!(hosts(lines), want, "{lines}");
     }
     let controller = parsed(&play("hosts: controller\ntasks: [health]"));
-    assert!(matches!(&controller.plays[0].tasks, Tasks::Controller(tasks) if tasks.len() == 1));
+    assert!(matches!(&controller.plays()[0].tasks, Tasks::Controller(tasks) if tasks.len() == 1));
 }
 
 /// The title and the first task of a playbook.
 fn first(text: &str) -> (Option<String>, String) {
-    match &parsed(text).plays[0].tasks {
+    match &parsed(text).plays()[0].tasks {
         Tasks::Hosts { tasks, .. } => (tasks[0].title.clone(), format!("{:?}", tasks[0].task)),
         Tasks::Controller(tasks) => (tasks[0].title.clone(), format!("{:?}", tasks[0].task)),
     }

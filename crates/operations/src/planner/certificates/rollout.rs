@@ -4,13 +4,13 @@ use super::checks::{
     is_controller_locked_out, is_login_denied, list_members_with_data, require_trust_change_reaches_all,
 };
 use super::plan_pki_folder_change;
-use crate::planner::absent_hosts::plan_report_of_prevented_work;
+use crate::planner::absent_hosts::build_check_with_prevented_work;
 use crate::planner::deploy::peer_addresses::has_other_peer_url;
 use crate::planner::evidence::{Evidence, Halt, refused};
 use crate::planner::guards::credentials::ask_for_pki_folder;
-use crate::planner::pass::{Pass, Step};
+use crate::planner::pass::{Draft, Step};
 use crate::planner::repair::build_deployed_inventory;
-use crate::playbook::Playbook;
+use crate::playbook::Recipe;
 use crate::tasks::ChangePki;
 use diagnosis::cause::Obstacle;
 use diagnosis::refusal::CertificateObstacle;
@@ -77,7 +77,7 @@ pub(super) fn plan_pki_change_or_rollout(
     evidence: &Evidence,
     rollout: &Rollout,
     change: ChangePki,
-) -> Result<Pass, Halt> {
+) -> Result<Draft, Halt> {
     let is_folder_changed = evidence.has_changed_pki(&change);
     let revokes_in_place =
         matches!(change, ChangePki::Revoke(_) | ChangePki::RevokeMembers(_)) && do_all_members_read_list(cluster);
@@ -107,7 +107,7 @@ pub(crate) fn do_all_members_read_list(cluster: &Cluster<'_>) -> bool {
 }
 
 /// Limits the rollout of a revocation to the hosts that answer. If any does not, the pass ends as unhealthy, and names that host.
-fn leave_out_silent_hosts(cluster: &Cluster<'_>, pass: &mut Pass) {
+fn leave_out_silent_hosts(cluster: &Cluster<'_>, pass: &mut Draft) {
     let mut silent_hosts = Vec::new();
     let mut observed_hosts = Vec::new();
     for host in &pass.scope.inventory.hosts {
@@ -122,9 +122,8 @@ fn leave_out_silent_hosts(cluster: &Cluster<'_>, pass: &mut Pass) {
          `etcd-ha repair`",
         silent_hosts.join(", ")
     );
-    let report = plan_report_of_prevented_work(&pass.scope.inventory, cluster, prevented_work);
-    pass.playbook = pass.playbook.clone().without_health();
-    pass.playbook.plays.extend(report.playbook.plays);
+    pass.playbook.checks_health = false;
+    pass.playbook.final_check = Some(build_check_with_prevented_work(cluster, &prevented_work));
     pass.limit = observed_hosts;
 }
 
@@ -149,7 +148,7 @@ fn was_rotation_aborted_on_all_members(cluster: &Cluster<'_>) -> bool {
 
 /// Plans the pass that gives the members the certificates, CAs and revocations of the PKI folder. Members that have to restart do
 /// so one by one if possible, and otherwise all at once.
-pub(super) fn plan_rollout(cluster: &Cluster<'_>, evidence: &Evidence, rollout: &Rollout) -> Result<Pass, Halt> {
+pub(super) fn plan_rollout(cluster: &Cluster<'_>, evidence: &Evidence, rollout: &Rollout) -> Result<Draft, Halt> {
     let pki_folder = ask_for_pki_folder(cluster, evidence)?;
     let members = list_members_with_data(cluster);
     let needs_restarts = members.iter().any(|facts| needs_restart_for_rollout(facts, pki_folder));
@@ -157,26 +156,15 @@ pub(super) fn plan_rollout(cluster: &Cluster<'_>, evidence: &Evidence, rollout: 
         refuse_unwanted_outage(cluster, rollout.allow_outage)?;
     }
     let is_outage = needs_restarts && find_reason_for_outage(cluster).is_some();
-    let full_playbook = Playbook::built_in(if is_outage { "certs-outage" } else { "certs" })?;
-    let playbook = drop_inapplicable_tasks(full_playbook, &members, rollout);
-    // `with_host_limit` also marks the pass as an outage if its playbook stops all members.
-    let no_limit = [];
-    Ok(Pass::new(Step::Certificates, playbook, &rollout.inventory).with_host_limit(&no_limit))
-}
-
-/// Removes the setup of the backup job and the health check from a certificate playbook, where they do not apply.
-fn drop_inapplicable_tasks(mut playbook: Playbook, members: &[&HostFacts], rollout: &Rollout) -> Playbook {
+    let mut recipe = Recipe::built_in(if is_outage { "certs-outage" } else { "certs" })?;
     // The backup job is set up again only if it has a client certificate, which may have changed.
     let has_backup_job = members.iter().any(|facts| facts.backups.timer.is_some());
-    let backup_job_has_certificate = has_backup_job && rollout.inventory.backup.client.is_some();
-    if !backup_job_has_certificate {
-        playbook = playbook.without_backup_job();
-    }
+    recipe.sets_up_backup_job = has_backup_job && rollout.inventory.backup.client.is_some();
     // The dead members would fail the health check.
-    if rollout.skips_dead_members {
-        playbook = playbook.without_health();
-    }
-    playbook
+    recipe.checks_health = !rollout.skips_dead_members;
+    // `with_host_limit` also marks the pass as an outage if its playbook stops all members.
+    let no_limit = [];
+    Ok(Draft::new(Step::Certificates, recipe, &rollout.inventory).with_host_limit(&no_limit))
 }
 
 /// Whether a member has to restart to use the files of the PKI folder. etcd reloads its own certificate and its revocation list, but

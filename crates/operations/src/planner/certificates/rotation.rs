@@ -12,7 +12,7 @@ use super::rollout::{
 use super::{has_external_certificates, plan_pki_folder_change};
 use crate::planner::evidence::{Evidence, Halt, refused};
 use crate::planner::next_pass::Remark;
-use crate::planner::pass::{Edit, Pass};
+use crate::planner::pass::{Draft, Edit};
 use crate::planner::planning::Planning;
 use crate::tasks::ChangePki;
 use diagnosis::cause::Obstacle;
@@ -32,7 +32,7 @@ pub(super) fn plan_start_of_rotation(
     cluster: &Cluster<'_>,
     evidence: &Evidence,
     rollout: Rollout,
-) -> Result<Vec<Pass>, Halt> {
+) -> Result<Vec<Draft>, Halt> {
     match cluster.local.rotation {
         None => Ok(vec![plan_pki_change_or_rollout(cluster, evidence, &rollout, ChangePki::Enter(Stage::Trust))?]),
         Some(Stage::Abort) => Err(Obstacle::Aborting.into()),
@@ -51,7 +51,7 @@ pub(super) fn plan_finish_of_rotation(
     planning: &mut Planning<'_>,
     inventory: &Inventory,
     rollout: Rollout,
-) -> Result<Vec<Pass>, Halt> {
+) -> Result<Vec<Draft>, Halt> {
     let cluster = planning.cluster;
     match cluster.local.rotation {
         None => {
@@ -70,7 +70,7 @@ pub(super) fn plan_abort_of_rotation(
     planning: &mut Planning<'_>,
     inventory: &Inventory,
     rollout: Rollout,
-) -> Result<Vec<Pass>, Halt> {
+) -> Result<Vec<Draft>, Halt> {
     let Planning { cluster, evidence, .. } = *planning;
     let Some(stage) = cluster.local.rotation else {
         planning.remarks.push(Remark::Note(NO_ROTATION_NOTE.to_owned()));
@@ -95,7 +95,7 @@ fn continue_rotation_without_ending_pause(
     evidence: &Evidence,
     rollout: Rollout,
     stage: Stage,
-) -> Result<Vec<Pass>, Halt> {
+) -> Result<Vec<Draft>, Halt> {
     let is_paused = stage == Stage::Clients;
     if is_paused {
         // This plans `rotate-ca` without `--finish`, which goes no further than the pause.
@@ -111,7 +111,7 @@ fn plan_next_rotation_stage(
     evidence: &Evidence,
     mut rollout: Rollout,
     stage: Stage,
-) -> Result<Vec<Pass>, Halt> {
+) -> Result<Vec<Draft>, Halt> {
     require_trust_change_reaches_all(cluster, &rollout.inventory.hosts)?;
     let next_change = choose_change_after(stage);
     // If the members would fail their health check at this stage, only the folder moves on. They get a later stage at once.

@@ -2,7 +2,7 @@
 
 use crate::planner::evidence::{Evidence, Halt, Origin, refused};
 use crate::planner::guards::adopted::find_adopted_hosts;
-use crate::planner::pass::{Pass, Step};
+use crate::planner::pass::{Draft, Step};
 use crate::planner::planning::Planning;
 use crate::planner::restore::build_restore_pass;
 use crate::planner::restore::record::{NewRestore, prepare_new_restore, require_installable_version};
@@ -23,7 +23,7 @@ const OUTAGE: &str = "This stops all members until their data is moved.";
 
 /// Plans the next pass of the migration from etcd 3.1 or 3.2, which cannot be upgraded member by member. First all members stop,
 /// then the newest data is restored into new members. `None` if the cluster needs no migration, or this run has completed it.
-pub(super) fn plan_migration_of_old_etcd(planning: &mut Planning<'_>) -> Result<Option<Pass>, Halt> {
+pub(super) fn plan_migration_of_old_etcd(planning: &mut Planning<'_>) -> Result<Option<Draft>, Halt> {
     let Planning { request, cluster, .. } = *planning;
     let inventory = &request.inventory;
     let has_this_run_migrated = planning.evidence.done.iter().any(|step| matches!(step, Step::Restore { .. }));
@@ -43,7 +43,7 @@ pub(super) fn plan_migration_of_old_etcd(planning: &mut Planning<'_>) -> Result<
 }
 
 /// Plans the next of a migration's two passes. The first stops all members of `old_version`. The second restores their data.
-fn plan_stop_or_restore(planning: &mut Planning<'_>, old_version: &Version) -> Result<Pass, Halt> {
+fn plan_stop_or_restore(planning: &mut Planning<'_>, old_version: &Version) -> Result<Draft, Halt> {
     let Planning { request, evidence, .. } = *planning;
     let is_stop_done = evidence.done.contains(&Step::StopOld) || are_old_members_stopped(planning.cluster);
     if !is_stop_done {
@@ -157,8 +157,8 @@ fn plan_stop_of_old_members(
     inventory: &Arc<Inventory>,
     evidence: &Evidence,
     old_version: &Version,
-) -> Result<Pass, Halt> {
-    let mut pass = Pass::new(Step::StopOld, Playbook::built_in("stop-old")?, inventory);
+) -> Result<Draft, Halt> {
+    let mut pass = Draft::new(Step::StopOld, Playbook::built_in("stop-old")?, inventory);
     pass.outage = true;
     pass.decides_again = true;
     let new_version = &inventory.version;
@@ -209,7 +209,7 @@ fn find_host_with_newest_log<'a>(
 }
 
 /// Builds the pass that restores the old members' data. The rest of the deploy is planned after it has run.
-fn build_migration_pass(restore: Restore, inventory: &Arc<Inventory>) -> Result<Pass, Halt> {
+fn build_migration_pass(restore: Restore, inventory: &Arc<Inventory>) -> Result<Draft, Halt> {
     let mut pass = build_restore_pass(restore, inventory, OUTAGE)?;
     pass.decides_again = true;
     Ok(pass)

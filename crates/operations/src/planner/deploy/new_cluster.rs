@@ -3,7 +3,7 @@
 use crate::planner::copies::{ask_for_backup_search, describe_backups_beside_new_cluster, list_command, restore};
 use crate::planner::evidence::{Evidence, Halt, refused};
 use crate::planner::next_pass::Remark;
-use crate::planner::pass::Pass;
+use crate::planner::pass::Draft;
 use crate::planner::planning::Planning;
 use crate::request::Intent;
 use common::text::some_of;
@@ -15,7 +15,7 @@ use model::host::OtherHost;
 use pki::Connected;
 
 /// Says that the passes create a cluster, if they do, and refuses that if the cluster has had data: other members, or backups.
-pub(crate) fn announce_new_cluster(planning: &mut Planning<'_>, passes: &mut [Pass]) -> Result<(), Halt> {
+pub(crate) fn announce_new_cluster(planning: &mut Planning<'_>, passes: &mut [Draft]) -> Result<(), Halt> {
     let Planning { request, cluster, .. } = *planning;
     let has_no_cluster = matches!(cluster.membership, Some(Ok(Membership::Founding(_))));
     // The engine refuses to create a cluster on some of its hosts.

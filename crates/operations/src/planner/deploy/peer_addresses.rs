@@ -5,8 +5,8 @@
 
 use crate::planner::as_running::has_mixed_versions;
 use crate::planner::evidence::Halt;
-use crate::planner::pass::{Pass, Step};
-use crate::playbook::Playbook;
+use crate::planner::pass::{Draft, Step};
+use crate::playbook::{Extent, Recipe};
 use model::cluster::Cluster;
 use model::desired::addresses::peer_url;
 use model::desired::config::peer_url_in;
@@ -22,7 +22,7 @@ pub(crate) fn insert_peer_address_passes(
     inventory: &Inventory,
     cluster: &Cluster<'_>,
     done_steps: &[Step],
-    passes: &mut Vec<Pass>,
+    passes: &mut Vec<Draft>,
 ) -> Result<(), Halt> {
     let Some(position) = passes.iter().position(|pass| pass.step.applies_specs()) else { return Ok(()) };
     let moving_pass = &passes[position];
@@ -39,15 +39,13 @@ pub(crate) fn insert_peer_address_passes(
 }
 
 /// Plans a pass that runs only the checks of a deploy, with the inventory and the hosts of `pass`.
-pub(crate) fn plan_checks_of(pass: &Pass) -> Result<Pass, Halt> {
-    let mut playbook = Playbook::built_in("deploy")?;
-    // The first play has the checks.
-    playbook.plays.truncate(1);
-    Ok(Pass::new(Step::Play, playbook, &pass.scope.inventory).with_host_limit(&pass.limit))
+pub(crate) fn plan_checks_of(pass: &Draft) -> Result<Draft, Halt> {
+    let recipe = Recipe { extent: Extent::Checks, ..Recipe::built_in("deploy")? };
+    Ok(Draft::new(Step::Play, recipe, &pass.scope.inventory).with_host_limit(&pass.limit))
 }
 
 /// Whether the pass gives any member another peer URL than the one in its present configuration.
-fn changes_any_peer_url(cluster: &Cluster<'_>, pass: &Pass) -> bool {
+fn changes_any_peer_url(cluster: &Cluster<'_>, pass: &Draft) -> bool {
     cluster
         .observed()
         .any(|(host, facts)| pass.find_planned_host(host).is_some_and(|entry| has_other_peer_url(facts, entry)))
@@ -64,8 +62,8 @@ pub(crate) fn has_other_peer_url(facts: &HostFacts, entry: &Host) -> bool {
 fn plan_certificates_for_new_addresses(
     inventory: &Inventory,
     cluster: &Cluster<'_>,
-    moving_pass: &Pass,
-) -> Result<Option<Pass>, Halt> {
+    moving_pass: &Draft,
+) -> Result<Option<Draft>, Halt> {
     let member_versions = cluster.versions();
     let Some(any_member) = member_versions.first() else { return Ok(None) };
     // A pass installs one version of etcd. With mixed versions, it would upgrade or downgrade some members.
@@ -84,8 +82,8 @@ fn plan_certificates_for_new_addresses(
     }
     let mut deployed_inventory = inventory.at(any_member.version.clone());
     deployed_inventory.hosts = deployed_hosts;
-    let playbook = Playbook::built_in("certs")?.preparation().without_backup_job();
-    Ok(Some(Pass::new(Step::PeerAddresses, playbook, &Arc::new(deployed_inventory)).with_host_limit(&hosts_to_certify)))
+    let recipe = Recipe { extent: Extent::Preparation, sets_up_backup_job: false, ..Recipe::built_in("certs")? };
+    Ok(Some(Draft::new(Step::PeerAddresses, recipe, &Arc::new(deployed_inventory)).with_host_limit(&hosts_to_certify)))
 }
 
 /// The hosts of a pass that adds new peer addresses to certificates.
@@ -98,7 +96,7 @@ struct AddressCertification {
 
 /// Reads each member's deployed settings, and requests a new certificate if its present one lacks the peer address that
 /// `moving_pass` gives it. `None` if the settings of a member are unknown, since a pass could not keep them.
-fn prepare_address_certification(cluster: &Cluster<'_>, moving_pass: &Pass) -> Option<AddressCertification> {
+fn prepare_address_certification(cluster: &Cluster<'_>, moving_pass: &Draft) -> Option<AddressCertification> {
     let mut deployed_hosts = Vec::new();
     let mut hosts_to_certify = Vec::new();
     for (host, facts) in cluster.observed().filter(|(_, facts)| facts.has_wal()) {

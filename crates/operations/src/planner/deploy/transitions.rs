@@ -4,7 +4,7 @@
 
 use super::DeployOptions;
 use crate::planner::evidence::{Halt, refused};
-use crate::planner::pass::{Pass, Step};
+use crate::planner::pass::{Draft, Step};
 use crate::planner::planning::Planning;
 use crate::planner::take_over::any_member_awaits_takeover;
 use diagnosis::refusal::ConnectionObstacle;
@@ -56,7 +56,7 @@ impl Transition {
 /// Plans the transitions: passes that prepare the members for a deploy, at the version that they run now. One gives members of
 /// another tool etcd-ha's systemd unit, and one hands out peer certificates before the peers change to TLS. Most deploys need
 /// neither. In any case, this first refuses changes of protocol that would break connections.
-pub(super) fn plan_transitions(planning: &Planning<'_>, options: &DeployOptions<'_>) -> Result<Vec<Pass>, Halt> {
+pub(super) fn plan_transitions(planning: &Planning<'_>, options: &DeployOptions<'_>) -> Result<Vec<Draft>, Halt> {
     let Planning { request, cluster, .. } = *planning;
     let desired = &request.inventory;
     let members = list_member_protocols(desired, cluster);
@@ -77,7 +77,7 @@ pub(super) fn plan_transitions(planning: &Planning<'_>, options: &DeployOptions<
             return Err(transition.refuse_as_incomplete());
         }
         let mut pass =
-            Pass::new(transition.step(), options.playbook.clone(), &inventory).with_host_limit(&request.limit);
+            Draft::new(transition.step(), options.playbook.clone(), &inventory).with_host_limit(&request.limit);
         pass.decides_again = true;
         pass.warnings = warnings;
         passes.push(pass);

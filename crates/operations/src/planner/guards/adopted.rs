@@ -98,7 +98,7 @@ fn can_run_under_restriction(intent: &Intent, restriction: &Restriction) -> bool
 /// Whether the playbook starts, rolls back or reboots members although the restriction forbids that. Such a playbook is refused
 /// even if no change is due, so that its exit code does not suggest that it works.
 fn has_forbidden_purpose(playbook: &Playbook, restriction: &Restriction) -> bool {
-    for play in &playbook.plays {
+    for play in playbook.plays() {
         let Tasks::Hosts { tasks, .. } = &play.tasks else { continue };
         for named_task in tasks {
             let change = match named_task.task {

@@ -2,7 +2,7 @@
 
 use crate::planner::evidence::{Evidence, Halt, refused};
 use crate::planner::next_pass::Remark;
-use crate::planner::pass::{Pass, Step};
+use crate::planner::pass::{Draft, Step};
 use crate::planner::planning::Planning;
 use diagnosis::refusal::ConnectionObstacle;
 use model::cluster::Cluster;
@@ -14,7 +14,7 @@ use model::inventory::{Host, Inventory};
 /// Checks and announces what clients lose or gain once the members have the inventory of `final_pass`, and returns those effects.
 pub(crate) fn check_client_effects_of_deploy(
     planning: &mut Planning<'_>,
-    final_pass: &Pass,
+    final_pass: &Draft,
 ) -> Result<Vec<ClientEffect>, Halt> {
     let final_inventory = &final_pass.scope.inventory;
     let changes = list_offer_changes(planning.cluster, final_inventory, |host, facts| {

@@ -82,7 +82,7 @@ pub(crate) fn refuse_renaming_of_cluster(
     cluster: &Cluster<'_>,
     passes: &[Pass],
 ) -> Result<(), Halt> {
-    if !passes.iter().any(Pass::applies_inventory) {
+    if !passes.iter().any(Pass::is_part_of_deploy) {
         return Ok(());
     }
     let mut deployed_names = Vec::new();

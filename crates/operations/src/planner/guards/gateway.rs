@@ -13,7 +13,7 @@ use model::users::gateway::{
 /// Refuses a deploy that would open such a way to clients, and warns of one that is open already.
 pub(crate) fn refuse_gateway_collision(planning: &mut Planning<'_>, passes: &[Pass]) -> Result<(), Halt> {
     let Planning { request, cluster, evidence, .. } = *planning;
-    if !is_deploy(request, passes) || request.inventory.has_pods() {
+    if !is_deploy(request, passes.iter().any(Pass::is_part_of_deploy)) || request.inventory.has_pods() {
         return Ok(());
     }
     let present_names = list_present_gateway_names(cluster.observed());

@@ -1,8 +1,7 @@
 //! Refuses what kubeadm keeps for itself: creating the cluster, settings, upgrades, new nodes and certificates.
 
 use crate::planner::evidence::{Halt, refused};
-use crate::planner::pods::{prepares_installation, stages_installation};
-use crate::playbook::{Playbook, Tasks};
+use crate::playbook::{Playbook, Tasks, prepares_installation, stages_installation};
 use crate::request::{Intent, Request, TakeOver};
 use crate::tasks::{ControllerTaskKind, HostTaskKind};
 use diagnosis::command::adopt_again;
@@ -95,7 +94,7 @@ fn find_setting_that_pod_lacks(host: &Host, facts: &HostFacts, version: &Version
 
 /// Looks through the playbook for a task that makes a change which only kubeadm may make, and returns the kind of that change.
 fn find_work_of_kubeadm_in(playbook: &Playbook) -> Option<KubeadmsWork> {
-    playbook.plays.iter().find_map(|play| match &play.tasks {
+    playbook.plays().iter().find_map(|play| match &play.tasks {
         Tasks::Controller(tasks) => tasks.iter().find_map(|named| classify_controller_task(&named.task)),
         Tasks::Hosts { tasks, hooks, .. } => {
             let mut all_tasks = hooks.before.iter().chain(tasks).chain(&hooks.after);

@@ -1,11 +1,9 @@
 //! Replaces a member while other voters are down, or their hosts cannot be reached.
 
-use crate::planner::absent_hosts::{
-    ask_for_relayed_health, drop_hosts_from_pass, excuse_in_health_check, list_serving_hosts_without_ssh,
-};
+use crate::planner::absent_hosts::{ask_for_relayed_health, drop_hosts_from_pass, list_serving_hosts_without_ssh};
 use crate::planner::evidence::{Evidence, Halt};
-use crate::planner::pass::{Pass, Step};
-use crate::playbook::Playbook;
+use crate::planner::pass::{Draft, Step};
+use crate::playbook::{Excuses, Playbook};
 use diagnosis::cause::Cause;
 use diagnosis::command::Command;
 use diagnosis::refusal::Refusal;
@@ -30,7 +28,7 @@ pub(super) fn refuse_or_postpone_blocked_join(
     cluster: &Cluster<'_>,
     evidence: &Evidence,
     hosts: ReplacedHosts<'_>,
-    passes: &mut [Pass],
+    passes: &mut [Draft],
 ) -> Result<(), Halt> {
     let Some(health) = ask_for_relayed_health(cluster, evidence)? else { return Ok(()) };
     let leaves_in_earlier_pass = passes.first().is_some_and(|pass| matches!(pass.step, Step::Prepare(_)));
@@ -91,10 +89,9 @@ fn require_member_to_come_up(cluster: &Cluster<'_>, host_name: &str, margin: Mar
 
 /// Plans the pass that ends a replacement in the place of `join`, which etcd would refuse while the member on `dead_host` is down.
 /// The pass is a health check, which fails on the dead host and advises its replacement.
-fn plan_end_without_join(join: &Pass, new_host: &str, dead_host: &str) -> Result<Pass, Halt> {
-    let mut pass = Pass::new(Step::Play, Playbook::built_in("health")?, &join.scope.inventory);
-    let excuses_full_database = true;
-    excuse_in_health_check(&mut pass.playbook, &[new_host.to_owned()], excuses_full_database);
+fn plan_end_without_join(join: &Draft, new_host: &str, dead_host: &str) -> Result<Draft, Halt> {
+    let mut pass = Draft::new(Step::Play, Playbook::built_in("health")?, &join.scope.inventory);
+    pass.playbook.settings.excuses = Some(Excuses { hosts: vec![new_host.to_owned()], is_database_full: true });
     pass.warnings.push(format!(
         "`{new_host}` cannot join yet, since this version of etcd adds no member while `{dead_host}` is down; \
          once `{dead_host}` is back or replaced, `{}` adds `{new_host}`",
@@ -108,7 +105,7 @@ pub(super) fn count_voters_without_ssh(
     cluster: &Cluster<'_>,
     evidence: &Evidence,
     hosts: ReplacedHosts<'_>,
-    passes: &mut Vec<Pass>,
+    passes: &mut Vec<Draft>,
 ) -> Result<(), Halt> {
     let mut hosts_without_ssh = list_serving_hosts_without_ssh(cluster, evidence)?;
     hosts_without_ssh.retain(|name| name != hosts.old && name != hosts.new);
@@ -120,7 +117,7 @@ pub(super) fn count_voters_without_ssh(
         return Err(Refusal::of_gate(Closed::HostNeeded(problem), Some(FirstStep::Explain)).into());
     }
     // The run reports the health and the endpoints of its last pass, so that pass needs all hosts.
-    let mut final_check = Pass::new(Step::Play, Playbook::built_in("health")?, &last_pass.scope.inventory);
+    let mut final_check = Draft::new(Step::Play, Playbook::built_in("health")?, &last_pass.scope.inventory);
     Arc::make_mut(&mut final_check.scope.inventory).hosts = last_pass.scope.staying();
     for pass in passes.iter_mut() {
         drop_hosts_from_pass(cluster, pass, &hosts_without_ssh);

@@ -6,11 +6,11 @@ use crate::planner::certificates::{build_inventory_as_deployed, do_all_members_r
 use crate::planner::evidence::Halt;
 use crate::planner::guards::credentials::find_obstacle_to_signing;
 use crate::planner::next_pass::Remark;
-use crate::planner::pass::{Pass, Step};
+use crate::planner::pass::{Draft, Step};
 use crate::planner::planning::Planning;
 use crate::playbook::Playbook;
 use crate::request::Intent;
-use crate::tasks::{ChangePki, HostTaskKind};
+use crate::tasks::ChangePki;
 use model::cluster::Cluster;
 use model::cluster::former_members::{choose_command_to_revoke, list_working_keys};
 use model::inventory::Host;
@@ -19,7 +19,7 @@ use std::slice;
 use std::sync::Arc;
 
 /// Completes the passes in which members leave for good. Once all other passes have run, adds those that revoke their certificates.
-pub(crate) fn end_keys_of_former_members(planning: &mut Planning<'_>, passes: &mut Vec<Pass>) -> Result<(), Halt> {
+pub(crate) fn end_keys_of_former_members(planning: &mut Planning<'_>, passes: &mut Vec<Draft>) -> Result<(), Halt> {
     let request = planning.request;
     let may_remove_members =
         matches!(request.intent, Intent::Remove { .. } | Intent::Replace { .. } | Intent::Deploy { .. });
@@ -33,7 +33,7 @@ pub(crate) fn end_keys_of_former_members(planning: &mut Planning<'_>, passes: &m
     for index in 0..passes.len() {
         let Some(host) = find_host_that_leaves_for_good(&passes[index], &passes[index + 1..]) else { continue };
         if may_delete_keys(planning, &host)? {
-            delete_keys_with_retirement(&mut passes[index].playbook);
+            passes[index].playbook.settings.deletes_keys = true;
         }
         if host.tls.is_issued() {
             passes[index].host_to_revoke = Some(Box::new(host));
@@ -47,10 +47,10 @@ pub(crate) fn end_keys_of_former_members(planning: &mut Planning<'_>, passes: &m
 }
 
 /// Returns the host whose member leaves in `pass`, if it has certificates, and gets no new member in the `later` passes.
-fn find_host_that_leaves_for_good(pass: &Pass, later: &[Pass]) -> Option<Host> {
+fn find_host_that_leaves_for_good(pass: &Draft, later: &[Draft]) -> Option<Host> {
     let Step::Leave(name) = &pass.step else { return None };
     let host = pass.scope.inventory.host(name).filter(|host| host.tls.has_certificates())?;
-    let rejoins = |join: &Pass| matches!(join.step, Step::Join(_)) && join.find_planned_host(host).is_some();
+    let rejoins = |join: &Draft| matches!(join.step, Step::Join(_)) && join.find_planned_host(host).is_some();
     if later.iter().any(rejoins) { None } else { Some(host.clone()) }
 }
 
@@ -78,16 +78,8 @@ fn may_undo_restore_onto(cluster: &Cluster<'_>, name: &str) -> bool {
     !has_joined_later && cluster.observed().any(|(_, facts)| facts.can_undo_restore())
 }
 
-fn delete_keys_with_retirement(playbook: &mut Playbook) {
-    for task in playbook.host_tasks_mut() {
-        if let HostTaskKind::RetireData(retirement) = task {
-            retirement.deletes_keys = true;
-        }
-    }
-}
-
 /// Adds the passes that revoke the certificates of the members that have left, or says why their keys still work.
-fn plan_revocation(planning: &mut Planning<'_>, passes: &mut Vec<Pass>) -> Result<(), Halt> {
+fn plan_revocation(planning: &mut Planning<'_>, passes: &mut Vec<Draft>) -> Result<(), Halt> {
     let cluster = planning.cluster;
     let mut names = BTreeSet::new();
     let file = planning.request.inventory.shell_path();
@@ -126,7 +118,7 @@ fn plan_revocation(planning: &mut Planning<'_>, passes: &mut Vec<Pass>) -> Resul
     }
     let inventory = Arc::new(build_inventory_as_deployed(cluster));
     let revocation_in_folder = plan_pki_folder_change(&inventory, ChangePki::RevokeMembers(names));
-    let mut rollout = Pass::new(Step::Certificates, Playbook::built_in("certs-in-place")?, &inventory);
+    let mut rollout = Draft::new(Step::Certificates, Playbook::built_in("certs-in-place")?, &inventory);
     let members = cluster.observed().filter(|(host, facts)| facts.has_wal() && inventory.host(&host.name).is_some());
     rollout.limit = members.map(|(host, _)| host.name.clone()).collect();
     for mut pass in [revocation_in_folder, rollout] {

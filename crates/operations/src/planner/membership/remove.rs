@@ -2,7 +2,7 @@
 
 use super::{build_edit_after_leave, plan_leave};
 use crate::planner::evidence::{Evidence, Halt, refused};
-use crate::planner::pass::Pass;
+use crate::planner::pass::Draft;
 use crate::playbook::Playbook;
 use crate::request::NamedHost;
 use common::error::ExitStatus;
@@ -25,7 +25,7 @@ pub(super) fn plan_removal_pass(
     evidence: &Evidence,
     requested: &NamedHost,
     forget: bool,
-) -> Result<Pass, Halt> {
+) -> Result<Draft, Halt> {
     let name = &requested.name;
     let left_out_host = find_left_out_host(inventory, cluster, requested);
     if forget {

@@ -3,10 +3,10 @@
 use super::{build_edit_after_leave, plan_leave};
 use crate::planner::as_running::derive_running_inventory;
 use crate::planner::evidence::{Evidence, Halt};
-use crate::planner::guards::found_certificates::can_issue_certificates;
-use crate::planner::pass::{Edit, Pass, Step};
+use crate::planner::found_certificates::can_issue_certificates;
+use crate::planner::pass::{Draft, Edit, Step};
 use crate::planner::repair::{diagnose_own_writes, find_reason_to_compare_data};
-use crate::playbook::Playbook;
+use crate::playbook::{Extent, Playbook, Recipe};
 use crate::request::NamedHost;
 use model::cluster::Cluster;
 use model::cluster::bootstrap::Found;
@@ -37,16 +37,16 @@ pub(super) fn plan_replacement_in_place(
     cluster: &Cluster<'_>,
     evidence: &Evidence,
     name: &str,
-) -> Result<Vec<Pass>, Halt> {
+) -> Result<Vec<Draft>, Halt> {
     let join = plan_join(inventory, cluster, name)?;
     if !has_intact_but_disputed_data(inventory, cluster, evidence, name)? {
         return Ok(vec![join]);
     }
     // The join refuses a host with intact data, so the old member leaves in a pass of its own.
     let mut preparation = plan_preparation_for_join(&join, name);
-    preparation.playbook = preparation.playbook.accepting_intact_data();
+    preparation.playbook.settings.accepts_intact_data = true;
     let host = NamedHost { name: name.to_owned(), address: None };
-    let leave = plan_leave(inventory, &host, Playbook::built_in("remove")?.without_health())?;
+    let leave = plan_leave(inventory, &host, Recipe::built_in("remove")?.without_health())?;
     Ok(vec![preparation, leave, join])
 }
 
@@ -58,7 +58,7 @@ pub(super) fn plan_move_to_host(
     evidence: &Evidence,
     old_name: &str,
     new_host: &NamedHost,
-) -> Result<Vec<Pass>, Halt> {
+) -> Result<Vec<Draft>, Halt> {
     if inventory.host(&new_host.name).is_none() && new_host.address.is_none() {
         return Err(Refused::NoAddress(new_host.name.clone()).into());
     }
@@ -168,7 +168,7 @@ fn plan_join_then_leave(
     inventory: &Inventory,
     cluster: &Cluster<'_>,
     host_move: HostMove<'_>,
-) -> Result<Vec<Pass>, Halt> {
+) -> Result<Vec<Draft>, Halt> {
     let HostMove { old_host, new_name, text_with_both, final_text, .. } = host_move;
     let inventory_with_both = Arc::new(inventory.edited(&text_with_both)?);
     let mut join = plan_join(&inventory_with_both, cluster, new_name)?;
@@ -187,11 +187,11 @@ fn plan_leave_then_join(
     inventory: &Arc<Inventory>,
     cluster: &Cluster<'_>,
     host_move: HostMove<'_>,
-) -> Result<Vec<Pass>, Halt> {
+) -> Result<Vec<Draft>, Halt> {
     let HostMove { old_host, new_name, final_text, final_inventory, .. } = host_move;
     let join = plan_join(&final_inventory, cluster, new_name)?;
     let preparation = plan_preparation_for_join(&join, new_name);
-    let mut leave = plan_leave(inventory, &old_host, Playbook::built_in("remove")?.without_health())?;
+    let mut leave = plan_leave(inventory, &old_host, Recipe::built_in("remove")?.without_health())?;
     leave.scope.has_successor = true;
     leave.edit = Some(build_edit_after_leave(inventory, &old_host.name, final_text));
     Ok(vec![preparation, leave, join])
@@ -199,17 +199,19 @@ fn plan_leave_then_join(
 
 /// Plans the pass in which the host `name` gets a new member, with the version and the settings that the cluster runs. The host
 /// may still have the data of a removed member.
-fn plan_join(inventory: &Inventory, cluster: &Cluster<'_>, name: &str) -> Result<Pass, Halt> {
+fn plan_join(inventory: &Inventory, cluster: &Cluster<'_>, name: &str) -> Result<Draft, Halt> {
     let running = derive_running_inventory(inventory, cluster, Some(name));
     let playbook = Playbook::built_in("replace")?;
-    let mut pass = Pass::new(Step::Join(name.to_owned()), playbook, &Arc::new(running.inventory)).limit_to_host(name);
+    let mut pass = Draft::new(Step::Join(name.to_owned()), playbook, &Arc::new(running.inventory)).limit_to_host(name);
     pass.warnings.extend(running.warning);
     Ok(pass)
 }
 
 /// Returns the first part of a join as a pass of its own: it checks the host, and gives it its files.
-fn plan_preparation_for_join(join: &Pass, host_name: &str) -> Pass {
-    Pass { step: Step::Prepare(host_name.to_owned()), playbook: join.playbook.clone().preparation(), ..join.clone() }
+fn plan_preparation_for_join(join: &Draft, host_name: &str) -> Draft {
+    let mut preparation = Draft { step: Step::Prepare(host_name.to_owned()), ..join.clone() };
+    preparation.playbook.extent = Extent::Preparation;
+    preparation
 }
 
 /// Whether the member on the host `name` looks intact, but may have writes that the others lack. Such a member must not start,

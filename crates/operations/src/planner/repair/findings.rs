@@ -4,7 +4,7 @@ use super::credentials::drop_fixes_needing_credentials;
 use super::start_order::hold_back_older_logs;
 use super::{choices, own_writes};
 use crate::planner::evidence::{Evidence, Halt};
-use crate::planner::guards::found_certificates::drop_fixes_needing_certificates;
+use crate::planner::found_certificates::drop_fixes_needing_certificates;
 use crate::planner::pass::Step;
 use diagnosis::cause::Cause;
 use diagnosis::finding::{Finding, Severity};

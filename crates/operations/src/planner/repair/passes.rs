@@ -13,10 +13,10 @@ use crate::planner::evidence::{Evidence, Halt};
 use crate::planner::guards::adopted::{check_takeover_of_hosts, find_adopted_hosts};
 use crate::planner::membership::plan_leave;
 use crate::planner::next_pass::Remark;
-use crate::planner::pass::{Pass, Step};
+use crate::planner::pass::{Draft, Step};
 use crate::planner::planning::Planning;
 use crate::planner::take_over::{ask_consent_to_takeover, has_agreed_to_takeover, plan_remaining_takeover};
-use crate::playbook::Playbook;
+use crate::playbook::{Playbook, Recipe};
 use crate::request::NamedHost;
 use crate::tasks::{ChangePki, ForceRestart, HostTaskKind, Resume};
 use diagnosis::Details;
@@ -36,7 +36,7 @@ use std::sync::Arc;
 /// - If all is well, the pass ends the repair.
 ///
 /// Unless it halts with choices, it puts the diagnosis into `announced_findings`.
-pub(crate) fn plan_repair(planning: &mut Planning<'_>, announced_findings: &mut Vec<Finding>) -> Result<Pass, Halt> {
+pub(crate) fn plan_repair(planning: &mut Planning<'_>, announced_findings: &mut Vec<Finding>) -> Result<Draft, Halt> {
     let Planning { cluster, evidence, .. } = *planning;
     let RepairDiagnosis { findings, is_stuck_without_takeover } = diagnose_with_allowed_remedies(planning)?;
     let most_urgent_fix = choose_most_urgent_fix(cluster, &findings);
@@ -137,14 +137,14 @@ fn leave_takeover_to_user(cluster: &Cluster<'_>, findings: &mut [Finding], is_st
 }
 
 /// Plans what follows the last fix of a repair: the takeover of adopted members if the user wants it, or else a final health check.
-fn plan_end_of_repair(planning: &mut Planning<'_>, findings: &[Finding]) -> Result<Pass, Halt> {
+fn plan_end_of_repair(planning: &mut Planning<'_>, findings: &[Finding]) -> Result<Draft, Halt> {
     let cluster = planning.cluster;
     if let Some(takeover) = plan_remaining_takeover(planning)? {
         return Ok(takeover);
     }
     warn_of_hosts_without_member(cluster, findings, planning.remarks);
     let deployed_inventory = Arc::new(build_deployed_inventory(cluster));
-    Ok(Pass::new(Step::Play, Playbook::built_in("health")?, &deployed_inventory))
+    Ok(Draft::new(Step::Play, Playbook::built_in("health")?, &deployed_inventory))
 }
 
 /// Warns of each host in the inventory that has yet to join the cluster, and advises a deploy.
@@ -212,17 +212,20 @@ fn keep_hosts_with_version_of_first(cluster: &Cluster<'_>, host_names: &mut Vec<
 }
 
 /// Plans the pass that applies one fix of a repair for these hosts. The cluster is diagnosed again after it.
-fn plan_fix(cluster: &Cluster<'_>, findings: &[Finding], fix: Fix, host_names: Vec<String>) -> Result<Pass, Halt> {
+fn plan_fix(cluster: &Cluster<'_>, findings: &[Finding], fix: Fix, host_names: Vec<String>) -> Result<Draft, Halt> {
     // The hosts of one pass are treated alike, so the first stands for all.
     let first_host = host_names.first().map_or("", String::as_str);
     let inventory = Arc::new(build_inventory_for_fix(cluster, fix, first_host));
-    let Some(mut playbook) = choose_playbook_for_fix(cluster, findings, fix, &host_names)? else {
+    let Some(playbook) = choose_playbook_for_fix(cluster, findings, fix, &host_names)? else {
         // The renewal of adopted members' certificates is the only fix without a playbook.
         let renewal = plan_pki_folder_change(&inventory, ChangePki::RenewFound);
-        return Ok(Pass { step: Step::Repair(fix, host_names), ..renewal });
+        return Ok(Draft { step: Step::Repair(fix, host_names), ..renewal });
     };
-    playbook.expects_no_quorum = !can_fix_bring_quorum(cluster, findings, fix, &host_names);
-    let mut pass = build_pass_for_fix(fix, &host_names, playbook, &inventory)?;
+    let mut recipe = Recipe::from(playbook);
+    recipe.expects_no_quorum = !can_fix_bring_quorum(cluster, findings, fix, &host_names);
+    // A repair never changes an existing backup job.
+    recipe.sets_up_backup_job = lacks_backup_job_of_others(cluster, first_host);
+    let mut pass = build_pass_for_fix(fix, &host_names, recipe, &inventory)?;
     pass.decides_again = true;
     Ok(pass)
 }
@@ -231,39 +234,25 @@ fn plan_fix(cluster: &Cluster<'_>, findings: &[Finding], fix: Fix, host_names: V
 fn build_pass_for_fix(
     fix: Fix,
     faulty_hosts: &[String],
-    playbook: Playbook,
+    recipe: Recipe,
     inventory: &Arc<Inventory>,
-) -> Result<Pass, Halt> {
+) -> Result<Draft, Halt> {
     let step = Step::Repair(fix, faulty_hosts.to_vec());
     if is_for_whole_cluster(fix) {
-        return Ok(Pass::new(step, playbook, inventory));
+        return Ok(Draft::new(step, recipe, inventory));
     }
     let first_host = faulty_hosts.first().map_or("", String::as_str);
     if fix == Fix::CancelJoin
         && let Ok(joining_member) = first_host.parse::<NamedHost>()
     {
         // A join is cancelled by removing the member, whose host the inventory may lack.
-        let removal = plan_leave(inventory, &joining_member, playbook)?;
-        return Ok(Pass { step, ..removal });
+        let removal = plan_leave(inventory, &joining_member, recipe)?;
+        return Ok(Draft { step, ..removal });
     }
     // Other members may still be broken, so the cluster's health is not checked yet.
-    let mut pass = Pass::new(step, playbook.without_health(), inventory);
+    let mut pass = Draft::new(step, recipe.without_health(), inventory);
     pass.limit = faulty_hosts.to_vec();
     Ok(pass)
-}
-
-/// Loads a built-in playbook for the repair of a host. The tasks that install the backup job stay in only if the host lacks the
-/// job that other hosts have: a repair never changes an existing job.
-fn load_playbook_for_repair(
-    cluster: &Cluster<'_>,
-    playbook_name: &'static str,
-    host_name: &str,
-) -> Result<Playbook, Halt> {
-    let playbook = Playbook::built_in(playbook_name)?;
-    if lacks_backup_job_of_others(cluster, host_name) {
-        return Ok(playbook);
-    }
-    Ok(playbook.without_backup_job())
 }
 
 /// Whether the fix runs on all hosts, and not only on those that have the problem.
@@ -316,7 +305,7 @@ fn choose_playbook_for_fix(
         Fix::Rebuild => "replace",
         Fix::FreeSpace => "maintain",
     };
-    load_playbook_for_repair(cluster, built_in_name, host_name).map(Some)
+    Ok(Some(Playbook::built_in(built_in_name)?))
 }
 
 /// Whether other hosts have the backup job, and this one does not. Only then does a repair install the job; any other change of

@@ -1,6 +1,6 @@
 //! Keeps a repair from waiting for what cannot come.
 
-use crate::playbook::Playbook;
+use crate::playbook::{Play, Playbook};
 use crate::tasks::{
     AwaitMembers, CheckPeers, ControllerTaskKind, is_quorum_possible_without, list_hosts_that_stay_down,
 };
@@ -20,13 +20,16 @@ fn list_dead_and_hung_hosts(findings: &[Finding]) -> Vec<String> {
 /// peer port is closed.
 pub(super) fn build_waiting_playbook(findings: &[Finding], host_names: &[String]) -> Playbook {
     let task = AwaitMembers { awaited_hosts: host_names.to_vec(), absent_hosts: list_dead_and_hung_hosts(findings) };
-    let mut playbook = Playbook::of_task("Wait for the members", ControllerTaskKind::AwaitMembers(task));
+    let mut plays = Vec::new();
     if findings.iter().any(|finding| finding.cause.is_of_quorum()) {
-        let probe =
-            Playbook::of_task("Check the network between the hosts", ControllerTaskKind::CheckPeers(CheckPeers {}));
-        playbook.plays.splice(..0, probe.plays);
+        plays.push(Play::on_controller(
+            "Check the network between the hosts",
+            ControllerTaskKind::CheckPeers(CheckPeers {}),
+        ));
     }
-    playbook
+    let name = "Wait for the members";
+    plays.push(Play::on_controller(name, ControllerTaskKind::AwaitMembers(task)));
+    Playbook::new(name, plays)
 }
 
 /// Whether a quorum can form once `fix` has brought back the members on `fixed_hosts`.

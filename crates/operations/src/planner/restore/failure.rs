@@ -2,10 +2,10 @@
 //! back. After that, clients may have written to the restored data, so only the user may undo the restore.
 
 use crate::engine::Run;
-use crate::planner::pass::{Pass, Step};
-use crate::playbook::{Hooks, NamedTask, Play, Playbook, Tasks};
+use crate::planner::pass::{Draft, Pass, Step};
+use crate::playbook::{Play, Playbook};
 use crate::request::{Intent, Request, TakeOver};
-use crate::tasks::{ControllerTaskKind, HostTaskKind, Mode, is_closed_to_clients};
+use crate::tasks::{ControllerTaskKind, HostTaskKind, is_closed_to_clients};
 use diagnosis::command::{Command, Source};
 use etcd::identity::ClusterId;
 use model::cluster::bootstrap::wal_head;
@@ -98,7 +98,7 @@ pub(super) fn describe_serving_cluster(cluster: &Cluster<'_>, record: &RestoreRe
 /// Returns the part of a restore's outage in which `run` has stopped. `None` before the stop of the members, and after their opening.
 fn find_phase_of_outage(pass: &Pass, run: &Run) -> Option<Phase> {
     run.stopped_in.as_ref()?;
-    let plays = &pass.playbook.plays;
+    let plays = pass.playbook.plays();
     let last_play = plays.len().checked_sub(run.plays_left + 1)?;
     let stopping_play =
         plays.iter().position(|play| play.has_task(|task| matches!(task, HostTaskKind::StopForSwap(_))))?;
@@ -306,19 +306,18 @@ impl<'a> Outage<'a> {
         if hosts.is_empty() {
             return None;
         }
-        let tasks = tasks.into_iter().map(|task| NamedTask { title: None, task }).collect();
-        // Unlike a limit, this list lets the engine start the dependent units of other members that are back.
-        let tasks = Tasks::Hosts { hosts: Some(hosts), mode: Mode::Parallel, tasks, hooks: Hooks::default() };
-        let playbook = Playbook::new(name, vec![Play { name: name.to_owned(), tasks }]);
-        Some(self.build_pass(playbook, scope))
+        let mut play = Play::in_parallel(name, tasks);
+        // Unlike the limit of a pass, this one lets the engine start the dependent units of other members that are back.
+        play.limit_to(&hosts);
+        Some(self.build_pass(Playbook::new(name, vec![play]), scope))
     }
 
     fn build_pass(&self, playbook: Playbook, scope: &Scope) -> Pass {
-        let mut pass = Pass::new(Step::Play, playbook, &scope.inventory);
+        let mut pass = Draft::new(Step::Play, playbook, &scope.inventory);
         pass.scope = scope.clone();
         pass.outage = true;
         pass.restriction.clone_from(&self.pass.restriction);
-        pass
+        pass.build()
     }
 }
 

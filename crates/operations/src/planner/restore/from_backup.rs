@@ -8,7 +8,7 @@ use super::traffic::describe_traffic_of_restore;
 use super::version::{adopt_version_of_backup, with_implied_version};
 use crate::planner::evidence::{Evidence, Halt, Origin, Snapshot, refused};
 use crate::planner::next_pass::Remark;
-use crate::planner::pass::Pass;
+use crate::planner::pass::Draft;
 use crate::planner::planning::Planning;
 use backup::LATEST;
 use diagnosis::cause::Obstacle;
@@ -40,7 +40,7 @@ pub(super) fn plan_restore_of_backup(
     planning: &mut Planning<'_>,
     wanted: &RequestedBackup<'_>,
     gone_hosts: &[Host],
-) -> Result<Pass, Halt> {
+) -> Result<Draft, Halt> {
     let Planning { cluster, evidence, .. } = *planning;
     let restore = match find_restore_to_resume(cluster, evidence, wanted)? {
         Some(interrupted_restore) => interrupted_restore,

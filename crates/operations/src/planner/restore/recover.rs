@@ -6,7 +6,7 @@ use super::{LOSS_BY_RECOVERY, build_restore_pass};
 use crate::planner::evidence::{Evidence, Halt, Origin, Snapshot, refused};
 use crate::planner::guards::own_writes::warn_with_figures;
 use crate::planner::next_pass::Remark;
-use crate::planner::pass::Pass;
+use crate::planner::pass::Draft;
 use crate::planner::planning::Planning;
 use crate::planner::repair::find_own_writes;
 use backup::restore::NewerBackupSearch;
@@ -39,7 +39,7 @@ pub(super) fn plan_recovery(
     planning: &mut Planning<'_>,
     from_host: Option<&str>,
     gone_hosts: &[Host],
-) -> Result<Pass, Halt> {
+) -> Result<Draft, Halt> {
     let restore = match find_recovery_to_resume(planning.cluster)? {
         Some(record) => Restore::of(Action::Restore, record.clone()),
         None => prepare_recovery(planning, from_host, gone_hosts)?,

@@ -5,11 +5,11 @@ use super::record::{NewRestore, prepare_new_restore};
 use super::{LOSS_SINCE_RESTORE, build_empty_pass, build_restore_pass};
 use crate::planner::evidence::{Halt, Need, Origin, or_ask, refused};
 use crate::planner::next_pass::Remark;
-use crate::planner::pass::{Pass, Step};
+use crate::planner::pass::{Draft, Step};
 use crate::planner::planning::Planning;
-use crate::playbook::{Play, Playbook, Tasks};
+use crate::playbook::Playbook;
 use crate::request::Request;
-use crate::tasks::{ControllerTaskKind, DiscardOldData};
+use crate::tasks::DiscardOldData;
 use common::error::ExitStatus;
 use diagnosis::cause::Cause;
 use diagnosis::refusal::{Joint, Refusal};
@@ -29,7 +29,7 @@ const AUTH_AND_VERSION_NOTE: &str =
 
 /// Plans `restore --undo`, which returns to the data from before the last restore. How it does that depends on how far that restore
 /// has come. With `allow_outage`, the cluster may be down afterwards.
-pub(super) fn plan_undo(planning: &mut Planning<'_>, allow_outage: bool, gone_hosts: &[Host]) -> Result<Pass, Halt> {
+pub(super) fn plan_undo(planning: &mut Planning<'_>, allow_outage: bool, gone_hosts: &[Host]) -> Result<Draft, Halt> {
     let cluster = planning.cluster;
     let undo_method = undo(cluster, allow_outage)?;
     let mut pass = plan_pass_for_undo(planning, undo_method, gone_hosts)?;
@@ -38,21 +38,17 @@ pub(super) fn plan_undo(planning: &mut Planning<'_>, allow_outage: bool, gone_ho
 }
 
 /// Takes the last snapshot out of an undo if only the unreadable password would allow it. The hosts keep the restored data anyway.
-fn skip_snapshot_without_login(cluster: &Cluster<'_>, pass: &mut Pass, remarks: &mut Vec<Remark>) {
+fn skip_snapshot_without_login(cluster: &Cluster<'_>, pass: &mut Draft, remarks: &mut Vec<Remark>) {
     let is_denied = cluster.members.as_ref().is_some_and(|health| health.denial().is_some());
     if cluster.local.password_problem.is_none() || !is_denied {
         return;
     }
-    let takes_snapshot = |play: &Play| match &play.tasks {
-        Tasks::Controller(tasks) => tasks.iter().any(|named| matches!(named.task, ControllerTaskKind::Snapshot(_))),
-        Tasks::Hosts { .. } => false,
-    };
-    pass.playbook.plays.retain(|play| !takes_snapshot(play));
+    pass.playbook.takes_snapshots = false;
     let warning = "without the password, no last snapshot is taken; the present data stays on the hosts";
     remarks.push(Remark::Warning(warning.to_owned()));
 }
 
-fn plan_pass_for_undo(planning: &mut Planning<'_>, undo_method: Undo, gone_hosts: &[Host]) -> Result<Pass, Halt> {
+fn plan_pass_for_undo(planning: &mut Planning<'_>, undo_method: Undo, gone_hosts: &[Host]) -> Result<Draft, Halt> {
     let Planning { request, cluster, .. } = *planning;
     let has_restore_failed = cluster.last_restore().is_some_and(|restore| restore.has_failed);
     match undo_method {
@@ -126,7 +122,7 @@ fn plan_restore_of_replaced_data(
     planning: &mut Planning<'_>,
     old_data: DataBeforeRestore,
     gone_hosts: &[Host],
-) -> Result<Pass, Halt> {
+) -> Result<Draft, Halt> {
     let DataBeforeRestore { replaced_by: first_restore, inventory, holders } = old_data;
     announce_restore_of_old_data(planning.cluster, &inventory, planning.remarks);
     let description_of_first_restore = first_restore.to_string();
@@ -158,7 +154,7 @@ fn announce_restore_of_old_data(cluster: &Cluster<'_>, former_inventory: &Invent
 pub(super) fn plan_discarding_of_old_data(
     planning: &mut Planning<'_>,
     inventory: &Arc<Inventory>,
-) -> Result<Pass, Halt> {
+) -> Result<Draft, Halt> {
     let cluster = planning.cluster;
     if let Some(unfinished_restore) = cluster.unfinished_restore() {
         return Err(unfinished_restore.into());
@@ -170,7 +166,7 @@ pub(super) fn plan_discarding_of_old_data(
             return Err(refused(DiscardOldData::refusal(host, why).on(&host.name)));
         }
     }
-    let mut pass = Pass::new(Step::Play, Playbook::built_in("restore-discard")?, inventory);
+    let mut pass = Draft::new(Step::Play, Playbook::built_in("restore-discard")?, inventory);
     pass.loss = Some("This deletes the old data permanently.".to_owned());
     let unsaved_folders = or_ask(planning.evidence.cluster.unsaved_old_data.as_ref(), || Need::UnsavedOldData)?;
     if !unsaved_folders.is_empty() {

@@ -9,9 +9,9 @@ use crate::planner::certificates::build_inventory_as_deployed;
 use crate::planner::evidence::{Evidence, Halt};
 use crate::planner::guards::credentials::find_obstacle_to_signing;
 use crate::planner::next_pass::Remark;
-use crate::planner::pass::{Pass, Step};
+use crate::planner::pass::{Draft, Step};
 use crate::planner::planning::Planning;
-use crate::playbook::Playbook;
+use crate::playbook::Recipe;
 use crate::request::{Intent, Request, TakeOver};
 use diagnosis::differs_in_start;
 use model::cluster::Cluster;
@@ -34,7 +34,7 @@ enum Timing {
 }
 
 /// Adds the safeguards that members lack to the passes of a deploy, or says why they stay pending.
-pub(super) fn add_missing_safeguards(planning: &mut Planning<'_>, passes: &mut Vec<Pass>) -> Result<(), Halt> {
+pub(super) fn add_missing_safeguards(planning: &mut Planning<'_>, passes: &mut Vec<Draft>) -> Result<(), Halt> {
     let Planning { cluster, evidence, .. } = *planning;
     let safeguards = choose_safeguards(cluster);
     if !has_data(cluster) {
@@ -97,7 +97,7 @@ fn has_data(cluster: &Cluster<'_>) -> bool {
 
 /// Gives a new cluster the safeguards that it would not get by default: those for certificates from elsewhere, and those that files of an
 /// earlier cluster on the hosts lack.
-fn give_safeguards_to_new_cluster(cluster: &Cluster<'_>, safeguards: &Safeguards, passes: &mut [Pass]) {
+fn give_safeguards_to_new_cluster(cluster: &Cluster<'_>, safeguards: &Safeguards, passes: &mut [Draft]) {
     let has_external_certificates = cluster.inventory.hosts.iter().any(|host| host.tls.files.is_some());
     let needs_external_name = has_external_certificates && safeguards.peer_name.is_some();
     if !needs_external_name && !MissingSafeguards::of(cluster).any() {
@@ -125,12 +125,12 @@ fn can_get_names_first(cluster: &Cluster<'_>, evidence: &Evidence) -> bool {
 }
 
 /// Decides whether the members can restart in this run.
-fn choose_timing(request: &Request, cluster: &Cluster<'_>, passes: &[Pass]) -> Timing {
+fn choose_timing(request: &Request, cluster: &Cluster<'_>, passes: &[Draft]) -> Timing {
     if let Some(reason) = find_lasting_obstacle(request, cluster) {
         return Timing::Pending(reason);
     }
     let members = list_configured_members(cluster);
-    let deploys_now = passes.iter().any(Pass::applies_inventory);
+    let deploys_now = passes.iter().any(Draft::applies_inventory);
     if !does_any_member_run(cluster) {
         // The deploy starts all members anyway.
         return if deploys_now { Timing::Now } else { Timing::AfterPasses };
@@ -180,7 +180,7 @@ fn find_lasting_obstacle(request: &Request, cluster: &Cluster<'_>) -> Option<Str
 }
 
 /// Has the planner decide again after the passes. With `needs_new_names`, they give the peer certificates the name meanwhile.
-fn decide_again_after(passes: &mut [Pass], needs_new_names: bool) {
+fn decide_again_after(passes: &mut [Draft], needs_new_names: bool) {
     for pass in passes.iter_mut().filter(|pass| needs_new_names && pass.applies_inventory()) {
         pass.edit_hosts(prepare_host);
     }
@@ -196,9 +196,9 @@ fn prepare_host(host: &mut Host) {
 }
 
 /// Puts the pass that gives all peer certificates the name before the others, which are planned again after it.
-fn plan_names_first(cluster: &Cluster<'_>, evidence: &Evidence, passes: &mut Vec<Pass>) -> Result<(), Halt> {
+fn plan_names_first(cluster: &Cluster<'_>, evidence: &Evidence, passes: &mut Vec<Draft>) -> Result<(), Halt> {
     let inventory = Arc::new(build_inventory_as_deployed(cluster));
-    let mut naming = Pass::new(Step::PeerNames, Playbook::built_in("certs-in-place")?, &inventory);
+    let mut naming = Draft::new(Step::PeerNames, Recipe::built_in("certs-in-place")?, &inventory);
     naming.edit_hosts(prepare_host);
     naming.decides_again = true;
     // The deploy may be the remedy for whatever keeps the present files from being staged again.
@@ -208,11 +208,11 @@ fn plan_names_first(cluster: &Cluster<'_>, evidence: &Evidence, passes: &mut Vec
 }
 
 /// Has the passes give the members their safeguards, with the restarts of any other change. If the deploy has run, adds a pass for that.
-fn require_safeguards(planning: &Planning<'_>, safeguards: &Safeguards, passes: &mut Vec<Pass>) -> Result<(), Halt> {
+fn require_safeguards(planning: &Planning<'_>, safeguards: &Safeguards, passes: &mut Vec<Draft>) -> Result<(), Halt> {
     let cluster = planning.cluster;
     if passes.is_empty() && !planning.evidence.done.contains(&Step::Safeguards) {
         let inventory = Arc::new(build_inventory_as_deployed(cluster));
-        passes.push(Pass::new(Step::Safeguards, Playbook::built_in("certs")?.without_backup_job(), &inventory));
+        passes.push(Draft::new(Step::Safeguards, Recipe::built_in("certs")?.without_backup_job(), &inventory));
     }
     let begins_compaction = safeguards.compaction && MissingSafeguards::of(cluster).compaction && has_data(cluster);
     let cannot_spare_member = cluster.members.as_ref().is_some_and(|health| health.voters() == 2);
@@ -222,13 +222,13 @@ fn require_safeguards(planning: &Planning<'_>, safeguards: &Safeguards, passes: 
         set_safeguards(cluster, safeguards, pass);
         pass.outage |= is_outage;
         if begins_compaction {
-            pass.playbook.take_snapshot_before_compaction();
+            pass.playbook.saves_history = true;
         }
     }
     Ok(())
 }
 
-fn set_safeguards(cluster: &Cluster<'_>, safeguards: &Safeguards, pass: &mut Pass) {
+fn set_safeguards(cluster: &Cluster<'_>, safeguards: &Safeguards, pass: &mut Draft) {
     let no_facts = HostFacts::default();
     pass.edit_hosts(|entry| {
         let observed = cluster.observed().find(|(host, _)| host.is_at_place_of(entry));

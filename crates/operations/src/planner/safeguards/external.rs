@@ -4,9 +4,9 @@ use super::{find_fixed_peer_name, put_before_deploy};
 use crate::planner::certificates::build_inventory_as_deployed;
 use crate::planner::evidence::{Evidence, Halt, Need, or_ask, refused};
 use crate::planner::guards::credentials::ask_for_pki_folder;
-use crate::planner::pass::{Pass, Step};
+use crate::planner::pass::{Draft, Step};
 use crate::planner::planning::Planning;
-use crate::playbook::Playbook;
+use crate::playbook::Recipe;
 use crate::request::TakeOver;
 use crate::tasks::same_trust;
 use diagnosis::refusal::{AuthEdit, CertificateObstacle, ConnectionObstacle};
@@ -91,10 +91,10 @@ fn admits_clients_as_peers(host: &Host, facts: &HostFacts) -> bool {
 }
 
 /// Refuses a pass that gives a member a certificate, from elsewhere or from its host, that the others would refuse for its name.
-pub(super) fn refuse_peers_without_name(planning: &Planning<'_>, passes: &[Pass]) -> Result<(), Halt> {
+pub(super) fn refuse_peers_without_name(planning: &Planning<'_>, passes: &[Draft]) -> Result<(), Halt> {
     let Planning { cluster, evidence, .. } = *planning;
     let Some(required) = find_required_peer_name(cluster) else { return Ok(()) };
-    for pass in passes.iter().filter(|pass| pass.playbook.stages_config() && pass.scope.restore.is_none()) {
+    for pass in passes.iter().filter(|pass| pass.stages_config() && pass.scope.restore.is_none()) {
         for (host, facts) in cluster.observed() {
             let Some(entry) = pass.find_planned_host(host) else { continue };
             let has_peers = pass.scope.inventory.hosts.len() > 1;
@@ -121,14 +121,14 @@ pub(super) fn refuse_peers_without_name(planning: &Planning<'_>, passes: &[Pass]
 
 /// If the inventory accepts an open peer port and members require a name, puts a pass first in which they stop doing so. They keep
 /// their certificates in that pass, since the next ones may have other names. Returns whether there is such a pass.
-pub(super) fn lift_peer_name(planning: &Planning<'_>, passes: &mut Vec<Pass>) -> Result<bool, Halt> {
+pub(super) fn lift_peer_name(planning: &Planning<'_>, passes: &mut Vec<Draft>) -> Result<bool, Halt> {
     let Planning { request, cluster, evidence, .. } = *planning;
     let is_name_unwanted = find_required_peer_name(cluster).is_some() && choose_safeguards(cluster).peer_name.is_none();
     if !is_name_unwanted || !request.limit.is_empty() || evidence.done.contains(&Step::AnyPeerName) {
         return Ok(false);
     }
     let inventory = Arc::new(build_inventory_as_deployed(cluster));
-    let mut lifting = Pass::new(Step::AnyPeerName, Playbook::built_in("certs")?.without_backup_job(), &inventory);
+    let mut lifting = Draft::new(Step::AnyPeerName, Recipe::built_in("certs")?.without_backup_job(), &inventory);
     lifting.edit_hosts(|entry| {
         let Ok(facts) = cluster.facts.of(&entry.name).required() else { return };
         let present = Safeguards::on_host(facts).unwrap_or_default();

@@ -29,7 +29,7 @@ pub(super) async fn refuse_old_inventory(
     let (prunes, downgrades) = match &request.intent {
         _ if fleet.options.may_revert => return Ok(()),
         Intent::Deploy { upgrade, prune, .. } => (*prune, upgrade.downgrade),
-        Intent::Playbook(_) if passes.iter().any(Pass::applies_inventory) => (false, false),
+        Intent::Playbook(_) if passes.iter().any(Pass::is_part_of_deploy) => (false, false),
         _ => return Ok(()),
     };
     let mut users = Vec::new();

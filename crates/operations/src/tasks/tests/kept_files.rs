@@ -118,7 +118,7 @@ const CHECKS: [(&str, &str); 5] = [
 fn no_built_in_playbook_activates_files_without_the_checks() {
     for name in names() {
         let mut earlier_tasks = Vec::new();
-        for play in Playbook::built_in(name).unwrap().plays {
+        for play in Playbook::built_in(name).unwrap().plays().iter().cloned() {
             let Tasks::Hosts { tasks, .. } = play.tasks else { continue };
             for task in tasks.iter().map(|named| named.task.name()) {
                 if let Some((_, check)) = CHECKS.iter().find(|(activation, _)| *activation == task) {

@@ -2,7 +2,7 @@
 
 use crate::planner::evidence::{Halt, refused};
 use crate::planner::next_pass::Remark;
-use crate::planner::pass::{Edit, Pass, Step};
+use crate::planner::pass::{Draft, Edit, Step};
 use crate::planner::planning::Planning;
 use crate::playbook::Playbook;
 use crate::request::{Intent, Request};
@@ -38,7 +38,7 @@ pub(crate) fn refuse_data_folder_of_kubeadm(request: &Request, cluster: &Cluster
 
 /// Gives the new members of a replacement or a restore another folder where a deploy would refuse, since a rescue must not wait for an
 /// edit. The passes write that folder into the inventory's file.
-pub(crate) fn avoid_data_folder_of_kubeadm(planning: &mut Planning<'_>, passes: &mut Vec<Pass>) -> Result<(), Halt> {
+pub(crate) fn avoid_data_folder_of_kubeadm(planning: &mut Planning<'_>, passes: &mut Vec<Draft>) -> Result<(), Halt> {
     let request = planning.request;
     if !matches!(request.intent, Intent::Replace { .. } | Intent::Restore { .. }) || request.inventory.is_of_kubeadm() {
         return Ok(());
@@ -66,14 +66,14 @@ pub(crate) fn avoid_data_folder_of_kubeadm(planning: &mut Planning<'_>, passes: 
     if new != old {
         let by_hand = format!("set `paths.data: {SAFE_FOLDER}` for {names}, and run the same command again");
         let mut edit_pass =
-            Pass::new(Step::Play, Playbook::new("Choose the data folders", Vec::new()), &request.inventory);
+            Draft::new(Step::Play, Playbook::new("Choose the data folders", Vec::new()), &request.inventory);
         edit_pass.edit = Some(Edit { old, new, by_hand, notes: Vec::new() });
         passes.insert(0, edit_pass);
     }
     Ok(())
 }
 
-fn list_hosts_with_new_member(pass: &Pass) -> Vec<&Host> {
+fn list_hosts_with_new_member(pass: &Draft) -> Vec<&Host> {
     let inventory = &pass.scope.inventory;
     match &pass.step {
         Step::Join(name) => Vec::from_iter(inventory.host(name)),
@@ -107,7 +107,7 @@ fn is_free_to_choose_folder(facts: &HostFacts) -> bool {
     is_untouched && !is_mounted && !mounts_at_boot
 }
 
-fn move_data_in_pass(pass: &mut Pass, moved_hosts: &[Host]) -> Result<(), Halt> {
+fn move_data_in_pass(pass: &mut Draft, moved_hosts: &[Host]) -> Result<(), Halt> {
     let mut inventory = Inventory::clone(&pass.scope.inventory);
     if let Some(edit) = &mut pass.edit {
         edit.old = move_data_in_text(&inventory, &edit.old, moved_hosts)?;

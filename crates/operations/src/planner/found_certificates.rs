@@ -1,7 +1,7 @@
 //! The ways to new certificates for adopted members whose own have expired or are lost.
 
 use crate::planner::evidence::{Halt, refused};
-use crate::planner::pass::{Edit, Pass};
+use crate::planner::pass::{Draft, Edit};
 use crate::request::{Intent, Request};
 use diagnosis::command::{Command, adopt_again};
 use diagnosis::finding::Finding;
@@ -84,7 +84,7 @@ pub(crate) fn stays_without_certificates(cluster: &Cluster<'_>, host: &Host) -> 
 pub(crate) fn reissue_lost_certificates(
     request: &Request,
     cluster: &Cluster<'_>,
-    passes: &mut [Pass],
+    passes: &mut [Draft],
 ) -> Result<(), Halt> {
     if !matches!(request.intent, Intent::Repair | Intent::Replace { .. } | Intent::Restore { .. }) {
         return Ok(());
@@ -104,11 +104,11 @@ pub(crate) fn reissue_lost_certificates(
 fn switch_hosts_with_lost_certificates(
     user_inventory: &Inventory,
     cluster: &Cluster<'_>,
-    passes: &mut [Pass],
+    passes: &mut [Draft],
 ) -> Result<Vec<String>, Halt> {
     // Each pass has its own inventory, so a host that one pass switches has to be switched in the later ones, too.
     let mut host_names = Vec::new();
-    for pass in passes.iter_mut().filter(|pass| pass.playbook.stages_config()) {
+    for pass in passes.iter_mut().filter(|pass| pass.stages_config()) {
         host_names.extend(find_hosts_with_lost_certificates(user_inventory, cluster, pass)?);
         switch_to_issued_certificates(pass, &host_names);
     }
@@ -117,7 +117,7 @@ fn switch_hosts_with_lost_certificates(
 }
 
 /// Clears the certificate paths of these hosts in the pass's inventory. etcd-ha issues certificates for a host without any.
-fn switch_to_issued_certificates(pass: &mut Pass, host_names: &[String]) {
+fn switch_to_issued_certificates(pass: &mut Draft, host_names: &[String]) {
     if host_names.is_empty() {
         return;
     }
@@ -133,7 +133,7 @@ fn switch_to_issued_certificates(pass: &mut Pass, host_names: &[String]) {
 fn find_hosts_with_lost_certificates(
     user_inventory: &Inventory,
     cluster: &Cluster<'_>,
-    pass: &Pass,
+    pass: &Draft,
 ) -> Result<Vec<String>, Halt> {
     let mut host_names = Vec::new();
     for host in pass.hosts_within_limit().filter(|host| host.tls.files.is_some()) {
@@ -158,7 +158,7 @@ fn has_lost_certificate_files(user_inventory: &Inventory, cluster: &Cluster<'_>,
 
 /// Makes the pass remove the `certificates` key of these hosts from the inventory's file, on top of any edit that it has already.
 /// Changes nothing if the text cannot be edited that way.
-fn add_edit_for_reissued_certificates(inventory: &Inventory, host_names: &[String], pass: &mut Pass) {
+fn add_edit_for_reissued_certificates(inventory: &Inventory, host_names: &[String], pass: &mut Draft) {
     let original_text = inventory.written();
     let text_so_far = match &pass.edit {
         Some(earlier_edit) => earlier_edit.new.as_str(),
