@@ -84,7 +84,14 @@ pub fn present_state(inventory: &Inventory, host: &Host, facts: &HostFacts) -> O
 #[must_use]
 pub fn reaches_beyond_files(from: &MemberSpec, to: &MemberSpec) -> bool {
     const ONLY_FILES: [&str; 6] = ["version", "settings", "unit", "hardening", "paths", "pki"];
-    from.changes_to(to).iter().any(|change| !ONLY_FILES.contains(&change.section()) && !change.is_about_users())
+    // The job's maintenance of the database depends on these.
+    const SETTINGS_OF_JOB: [&str; 3] =
+        ["settings.quota-backend-bytes", "settings.auto-compaction-retention", "settings.auto-compaction-mode"];
+    from.changes_to(to).iter().any(|change| {
+        let is_only_in_files =
+            ONLY_FILES.contains(&change.section()) && !SETTINGS_OF_JOB.contains(&change.key.as_str());
+        !is_only_in_files && !change.is_about_users()
+    })
 }
 
 /// The spec that the host records for this entry.

@@ -450,7 +450,7 @@ fn the_schema_describes_every_key() {
     for (definition, want) in [
         (
             None,
-            "adopted auth backup client_networks clients cluster confirm etcd firewall hardening hosts paths pki release service ssh tls unit",
+            "adopted auth auto_maintain backup client_networks clients cluster confirm etcd firewall hardening hosts paths pki release service ssh tls unit",
         ),
         (Some("Tls"), "accept_open_peer_port client_certificates clients peers"),
         (Some("Auth"), "enabled password user"),

@@ -1,4 +1,5 @@
 # shellcheck shell=sh
+# provided: prints_kinds
 # Passes the kind of a failure along with its message, so that it needs no space on a disk. `host/job_failure.rs` has the kinds.
 
 # complain MESSAGE [KIND]: if `prints_kinds` is set, a line with the kind comes before the message.

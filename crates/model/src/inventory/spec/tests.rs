@@ -21,7 +21,10 @@ fn a_change_has_the_words_and_units_of_the_inventory() {
         ("etcd: { metrics: { scheme: http } }", "metrics.port: none → 2381; metrics.scheme: none → http"),
         ("unit: [MemoryMax=1M, Nice=1]", "unit: none → [MemoryMax=1M, Nice=1]"),
         ("ssh: { user: ops }", ""),
-        ("backup: { keep: { last: 3 } }", "backup.keep.daily: 5 → none; backup.keep.last: 5 → 3"),
+        (
+            "backup: { keep: { last: 3 } }",
+            "backup.keep.daily: 5 → none; backup.keep.hourly: 5 → none; backup.keep.last: 1 → 3",
+        ),
         ("backup: { targets: [s3://bucket] }", ""),
     ] {
         let changes = specs("", "")[0].changes_to(&specs(edit, "")[0]);

@@ -42,7 +42,12 @@ fn compact() -> Vec<Case> {
     let all =
         || changes(["compact the whole history, since the database is full: watches that lag have to start over"]);
     let retention = |scene, value| running_with(scene, &format!("ETCD_AUTO_COMPACTION_RETENTION={value}"));
-    let (usual, full) = (Scene::deployed, || sized(FULL, 2048, 2000));
+    let is_retention = |variable: &String| variable.starts_with("ETCD_AUTO_COMPACTION_RETENTION=");
+    let usual = || {
+        Scene::deployed()
+            .facts_of_all(|facts| facts.process.as_mut().unwrap().variables.retain(|line| !is_retention(line)))
+    };
+    let full = || sized(FULL, 2048, 2000);
     [
         ("nothing else compacts", usual(), long, some()),
         ("the history is short", usual(), short, nothing()),

@@ -13,6 +13,8 @@ use std::process::{Command, Stdio};
 pub const HOSTS: usize = 3;
 pub const QUOTA: i64 = 8192;
 const LEADER: usize = 1;
+/// Names a commit of the repository whose job is tested instead of the present one.
+const COMMIT_VARIABLE: &str = "ETCD_HA_YEAR_COMMIT";
 
 pub struct World {
     root: tempfile::TempDir,
@@ -36,9 +38,9 @@ fn parse_inventory(backup: &str) -> Inventory {
     Inventory::parse(Path::new("year.yaml"), &text, None).unwrap()
 }
 
-/// The job's functions, and its main part. `ETCD_HA_YEAR_COMMIT` takes them from that commit of the repository.
+/// The job's functions, and its main part.
 fn read_job() -> (String, String) {
-    let Ok(commit) = std::env::var("ETCD_HA_YEAR_COMMIT") else {
+    let Ok(commit) = std::env::var(COMMIT_VARIABLE) else {
         let (main_part, functions) = BackupJobScript::DEFINITION.parts.split_last().unwrap();
         return (functions.concat(), (*main_part).to_owned());
     };
