@@ -1,7 +1,7 @@
 //! The files with which a member takes backups, and maintains its database, by itself.
 
 use super::addresses::own_address;
-use super::safeguards::compacts_early;
+use super::safeguards::may_shorten_default_retention;
 use super::sha256;
 use crate::cluster::space::{self, quota_in_settings};
 use crate::history::{MAINTENANCE_COMMAND, SIZE_LIMIT};
@@ -141,7 +141,7 @@ impl BackupJob {
             lock: &LOCK_FOLDER,
             size_limit: &SIZE_LIMIT,
             maintenance_command: &MAINTENANCE_COMMAND,
-            compacts: &compacts_early(inventory, host),
+            compacts: &may_shorten_default_retention(inventory, host),
             default_quota: &etcd::options::DEFAULT_QUOTA_BYTES,
             default_retention: &space::DEFAULT_RETENTION,
             defragments: &have_all_members_one_quota(inventory),

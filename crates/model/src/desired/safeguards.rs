@@ -88,8 +88,13 @@ pub fn wants_default_compaction(inventory: &Inventory) -> bool {
 /// are left alone.
 #[must_use]
 pub fn compacts_early(inventory: &Inventory, host: &Host) -> bool {
-    let wanted = Safeguards { compaction: wants_default_compaction(inventory), ..Safeguards::default() };
-    inventory.do_members_maintain_themselves() && wanted.fitted_to(host).compaction
+    wants_default_compaction(inventory) && may_shorten_default_retention(inventory, host)
+}
+
+/// The same for the members' job. That sees by itself whether etcd runs with the default retention, which it never does for Kubernetes.
+pub(super) fn may_shorten_default_retention(inventory: &Inventory, host: &Host) -> bool {
+    let default = Safeguards { compaction: true, ..Safeguards::default() };
+    inventory.do_members_maintain_themselves() && default.fitted_to(host).compaction
 }
 
 /// Whether a value of `peer-cert-allowed-cn`, which may be a list, admits this common name.

@@ -1,5 +1,5 @@
 # shellcheck shell=sh disable=SC2154
-# inputs: DATABASE DEFRAGMENTATION_RESERVE DEFRAGMENTS ENDPOINT LEAST_GAIN LOCK NEAR_QUOTA SAFE_VERSIONS
+# inputs: DATABASE DEFRAGMENTATION_RESERVE DEFRAGMENTS LEAST_GAIN LOCK NEAR_QUOTA SAFE_VERSIONS
 # Defragments this member before its file reaches the quota, and disarms the alarm NOSPACE once all members have room.
 #
 # Under that alarm the members cannot tell each other anything. So each one works out the same queue from the sizes of all, and
