@@ -202,7 +202,8 @@ pub fn no_backup_is_reported_as_absent() {
         site.run(words).exits(4).says(&["backups exist, such as node01:/var/backups/etcd/", "nothing was changed"]);
     }
 
-    // A bucket that does not answer may have backups, too.
+    // A bucket that does not answer may have backups, too. This machine no longer knows that the cluster has served.
+    std::fs::remove_dir_all(site.path("state")).unwrap();
     site.lab.read("node01", "rm -rf /var/backups/etcd /srv/first /srv/second /srv/third");
     site.write_file("s3.env", "AWS_ACCESS_KEY_ID=lab\nAWS_SECRET_ACCESS_KEY=unused\n");
     let target = "{ to: 's3://backups/lab', endpoint: 'https://127.0.0.1:1', credentials: { file: s3.env } }";

@@ -139,7 +139,8 @@ pub fn the_default_job_leaves_room_and_holds_no_secret_of_the_user() {
     site.lab.read("node01", "fallocate -l 900M /disk/more");
     run_round(&site, 1);
     assert_eq!(backups_on(&site, 1), on_small_disk[on_small_disk.len() - 1..]);
-    site.run("status").exits(0).says(&["needs 1024 MiB of space"]);
+    let needed = site.lab.read("node01", &format!("echo $((1024 + 2 * {database} / 1024))"));
+    site.run("status").exits(0).says(&[&format!("needs {needed} MiB of space")]);
     site.run("status --strict").exits(3);
     site.run("deploy").exits(0).is_unchanged(1);
 
