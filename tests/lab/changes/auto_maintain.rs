@@ -45,6 +45,20 @@ fn accepts_writes(site: &Site) -> bool {
     site.lab.exec("node01", &put).status.success()
 }
 
+/// Overwrites the key `big` until its values alone take 72 % of a quota of 32 MiB. The size in use would also count pages that etcd
+/// is about to free.
+pub fn fill_with_history(site: &Site) {
+    let clients = Clients::of(site);
+    let mut client = clients.all[0].clone();
+    for _ in 0..QUOTA * 72 / 100 / (64 << 10) {
+        clients.runtime.block_on(client.put("big", vec![b'x'; 64 << 10], None)).unwrap();
+    }
+}
+
+pub fn has_oldest_history(site: &Site) -> bool {
+    site.lab.exec("node01", &format!("{} get big --rev 2", Members::of(site, 1).etcdctl_line(1))).status.success()
+}
+
 pub fn a_full_cluster_whose_keys_were_deleted_accepts_writes_again() {
     let site = Site::up(3).with_release();
     // The maintenance needs no backups.
@@ -92,18 +106,10 @@ pub fn a_full_cluster_whose_keys_were_deleted_accepts_writes_again() {
 pub fn the_history_of_kubernetes_and_a_written_retention_are_left_alone() {
     let site = Site::up(1).with_release();
     let members = Members::of(&site, 1);
-    let overwrite = format!(
-        "until [ $({0} endpoint status -w json | grep -o 'dbSizeInUse.:[0-9]*' | cut -d : -f 2) -gt {1} ]; do
-           printf %0250000d 0 | {0} put big || exit
-         done",
-        members.etcdctl_line(1),
-        QUOTA * 72 / 100
-    );
-    let has_history =
-        || site.lab.exec("node01", &format!("{} get big --rev 2", members.etcdctl_line(1))).status.success();
+    let has_history = || has_oldest_history(&site);
     write_inventory(&site, 1, "auto-compaction-retention: 24h", "");
     site.run("deploy").exits(0);
-    site.lab.read("node01", &overwrite);
+    fill_with_history(&site);
     std::thread::sleep(Duration::from_secs(4));
     assert!(has_history());
 
@@ -115,7 +121,7 @@ pub fn the_history_of_kubernetes_and_a_written_retention_are_left_alone() {
 
     members.etcdctl(1, "del compact_rev_key");
     eventually("the oldest history is gone", LIMIT, || !has_history());
-    assert_eq!(members.etcdctl(1, "get big --keys-only --rev 70"), "big", "the newest history stays");
+    assert_eq!(members.etcdctl(1, "get big --keys-only --rev 300"), "big", "the newest history stays");
     assert_eq!(defragmentations(&site, 1), 0, "the only member pauses only if it refuses writes");
 }
 

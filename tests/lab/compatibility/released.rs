@@ -149,11 +149,10 @@ pub fn a_deploy_over_706a41e1_keeps_the_backups_and_adds_the_maintenance_without
     }
     assert!(earlier_backups.len() == 1 && list_backups().contains(&earlier_backups[0]));
     assert!((1..=3).all(|host| !crate::defaults::backups_on(&site, host).is_empty()));
-    let put = Members::of(&site, 3).etcdctl_line(1);
-    site.lab.read(
-        "node01",
-        &format!("for _ in $(seq 100); do printf %0500000d 0 | {put} put big || exit; sleep 0.3; done"),
-    );
+    crate::auto_maintain::fill_with_history(&site);
+    let is_compacted = || !crate::auto_maintain::has_oldest_history(&site);
+    crate::waiting::eventually("the members compact", std::time::Duration::from_secs(120), is_compacted);
+    assert_eq!(Members::of(&site, 3).etcdctl(1, "get big --keys-only"), "big");
 }
 
 pub fn a_lockout_by_706a41e1_is_repaired() {
