@@ -125,11 +125,11 @@ pub fn the_history_of_kubernetes_and_a_written_retention_are_left_alone() {
     assert_eq!(defragmentations(&site, 1), 0, "the only member pauses only if it refuses writes");
 }
 
-/// Overwrites one key until it has written 20 times the quota, at a twentieth of the quota per second. Like a client that knows all
-/// endpoints, it asks the next member if one is down. A full database ends the test.
+/// Overwrites one key until it has written 20 times the quota, at 2.5 % of the quota between two looks. With the default quota, 200 KiB
+/// per second are 0.3 %. Like a client that knows all endpoints, it asks the next member if one is down.
 fn write_twenty_quotas(clients: &Clients) {
-    const VALUE_BYTES: u64 = 64 << 10;
-    let pause = Duration::from_secs(20) / u32::try_from(QUOTA / VALUE_BYTES).unwrap();
+    const VALUE_BYTES: u64 = 8 << 10;
+    let pause = Duration::from_secs(40) / u32::try_from(QUOTA / VALUE_BYTES).unwrap();
     for number in 0..20 * QUOTA / VALUE_BYTES {
         let begun = Instant::now();
         let mut errors = Vec::new();
