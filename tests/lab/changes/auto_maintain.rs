@@ -125,12 +125,16 @@ pub fn the_history_of_kubernetes_and_a_written_retention_are_left_alone() {
     assert_eq!(defragmentations(&site, 1), 0, "the only member pauses only if it refuses writes");
 }
 
-/// Overwrites one key until it has written 20 times the quota, at 2.5 % of the quota between two looks. With the default quota, 200 KiB
-/// per second are 0.3 %. Like a client that knows all endpoints, it asks the next member if one is down.
-fn write_twenty_quotas(clients: &Clients) {
-    const VALUE_BYTES: u64 = 8 << 10;
-    let pause = Duration::from_secs(40) / u32::try_from(QUOTA / VALUE_BYTES).unwrap();
-    for number in 0..20 * QUOTA / VALUE_BYTES {
+/// Several writers keep up the rate while one of them waits for a member.
+const WRITERS: u64 = 4;
+
+/// The writers overwrite one key until they have written 20 times the quota, at 2.5 % of the quota between two looks. With the default
+/// quota, 200 KiB per second are 0.3 %. Like a client that knows all endpoints, a writer asks the next member if one is down.
+fn write_share_of_twenty_quotas(clients: &Clients) {
+    const VALUE_BYTES: u64 = 16 << 10;
+    let writes_per_quota = QUOTA / VALUE_BYTES / WRITERS;
+    let pause = Duration::from_secs(40) / u32::try_from(writes_per_quota).unwrap();
+    for number in 0..20 * writes_per_quota {
         let begun = Instant::now();
         let mut errors = Vec::new();
         for mut client in clients.all.iter().cycle().skip(usize::try_from(number % 3).unwrap()).take(3).cloned() {
@@ -153,11 +157,12 @@ fn write_through_a_rolling_deploy(sections: &str) {
     site.run("deploy").exits(0);
     let (clients, pids) = (Clients::of(&site), site.pids());
     std::thread::scope(|scope| {
-        let writer = scope.spawn(|| write_twenty_quotas(&clients));
+        for _ in 0..WRITERS {
+            scope.spawn(|| write_share_of_twenty_quotas(&clients));
+        }
         eventually("the members compact", LIMIT, || count_actions(&site, "compact") > 0);
         write_inventory(&site, 3, "snapshot-count: 201\nmax-wals: 1", sections);
         site.run("deploy").exits(0).is_healthy(3);
-        writer.join().unwrap();
     });
     assert!(site.pids().iter().all(|pid| !pids.contains(pid)));
 }
