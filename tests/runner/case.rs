@@ -64,7 +64,7 @@ pub fn list(program: &TestProgram, file: &Path) -> Vec<Case> {
     let ignored = names(&["--list", "--ignored"]);
     let mut cases = Vec::new();
     for name in names(&["--list"]).into_iter().filter(|name| !ignored.contains(name)) {
-        let group = if program.is_simulation() || name.starts_with("retention::year::") {
+        let group = if program.is_simulation() || name.starts_with("retention::year_tests::") {
             Group::Simulation
         } else if program.is_lab() {
             Group::of_lab_test(&name)

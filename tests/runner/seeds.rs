@@ -6,7 +6,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 /// The beginnings of the names of random tests, each with the variable that takes its seed.
 pub const RANDOM_TESTS: [(&str, &str); 7] = [
-    ("backup::retention::year::", "PROPTEST_RNG_SEED"),
+    ("backup::retention::year_tests::", "PROPTEST_RNG_SEED"),
     ("edits::random_pairs", "ETCD_HA_EDITS_SEED"),
     ("hashes::our_hash", "ETCD_HA_SEED"),
     ("no_history_", "ETCD_HA_SIM_SEED"),

@@ -90,7 +90,7 @@ const CI: &[&str] = &[
 
 /// The simulations that `make test` leaves to CI.
 const LONG_SIMULATIONS: &[&str] =
-    &["backup::retention::year::", "dead_hosts::", "every_state_has_a_way_out", "mutants::"];
+    &["backup::retention::year_tests::", "dead_hosts::", "every_state_has_a_way_out", "mutants::"];
 
 /// The tests of any group that have time limits. A test that reaches a limit fails unless it is listed here.
 const TIMED: &[&str] = &[

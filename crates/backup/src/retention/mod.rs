@@ -6,8 +6,7 @@ mod growth;
 pub(crate) mod rules;
 mod surplus;
 #[cfg(test)]
-#[path = "../../tests/year/mod.rs"]
-mod year;
+mod year_tests;
 
 pub use delete::{delete_copies, delete_expired, find_copies_to_delete};
 pub use expired::{ExpiredBackups, find_expired};

@@ -1,4 +1,4 @@
-//! Three hosts that run the real backup job against the stand-ins of `stand_ins.sh`. Sizes are in MiB.
+//! Three hosts that run the real backup job against the stand-ins of `tests/stand_ins.sh`. Sizes are in MiB.
 
 use crate::catalog::Stored;
 use etcd::snapshot::history::Break;
@@ -97,7 +97,7 @@ impl World {
                  FENCE={home}/fence HISTORY={home}/history PKI_RECORD={home}/record\n"
             );
             let (definitions, work) = main_part.split_once("case ${1:-} in").unwrap();
-            let stand_ins = include_str!("stand_ins.sh");
+            let stand_ins = include_str!("../../../tests/stand_ins.sh");
             let script = format!("{inputs}{paths}{functions}{definitions}{stand_ins}case ${{1:-}} in{work}");
             fs::write(format!("{home}/job/run.sh"), script).unwrap();
         }
