@@ -12,6 +12,8 @@ sleep() {
 sync() { :; }
 curl() { :; }
 with_login() { :; }
+# That stand-in ends at once, and another test may get its process ID.
+kill() { :; }
 report() { :; }
 due_time() { :; }
 systemctl() { echo "$TRIGGER"; }

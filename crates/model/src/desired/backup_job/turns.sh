@@ -28,7 +28,8 @@ begin_turn() {
 
 end_turn() {
   if [ -z "$lease" ]; then return 0; fi
-  kill "$renewing" 2>/dev/null || :
+  # If the renewal has ended early, another service's process may have its ID by now.
+  if [ "$(cat "/proc/$renewing/cgroup" 2>/dev/null)" = "$(cat /proc/self/cgroup)" ]; then kill "$renewing" 2>/dev/null || :; fi
   ctl_at "$ENDPOINT" lease revoke "$lease" >/dev/null 2>&1 || :
   lease=
 }
