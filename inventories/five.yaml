@@ -6,7 +6,6 @@ etcd:
   version: 3.6.18
   settings:
     quota-backend-bytes: 8GiB
-    auto-compaction-retention: 1h
     # Compare the members' data now and then, and raise an alarm where it differs; a member whose data
     # differs at its start does not start.
     corrupt-check-time: 24h

@@ -41,7 +41,7 @@ pub fn prod_yaml_can_be_deployed_unchanged() {
     run("deploy").exits(0).is_unchanged(3);
     run("health").exits(0).says(&["cluster is healthy"]);
     members.assert_variable("ETCD_QUOTA_BACKEND_BYTES", Some("8589934592"));
-    members.assert_variable("ETCD_AUTO_COMPACTION_RETENTION", Some("1h"));
+    members.assert_variable("ETCD_AUTO_COMPACTION_RETENTION", Some("24h"));
     for host in 1..=3 {
         let files = "ls /app/etcddata; ls -d /var/lib/etcd /opt/etcd /etc/etcd /usr/local/bin/etcd 2>/dev/null || true";
         assert_eq!(site.lab.read(&node(host), files), "member", "{}", node(host));
