@@ -76,16 +76,21 @@ pub fn a_full_cluster_whose_keys_were_deleted_accepts_writes_again() {
     on_all("systemd-run -q --unit run-with-lock flock /run/etcd-ha/lock sleep infinity");
     assert!(clients.fill(keys("more/", 2000)));
     on_all("flock /run/etcd-ha/maintenance true");
-    let before = (1..=3).map(|host| defragmentations(&site, host)).sum::<usize>();
+    // A burst of writes leaves free pages. Without a second round, a defragmentation alone might make room.
+    (1..=3).for_each(|host| _ = members.etcdctl(host, "--command-timeout 60s defrag"));
+    members.etcdctl(1, "alarm disarm");
+    assert!(clients.fill(keys("last/", 2000)));
+    let count_defragmentations = || [1, 2, 3].map(|host| defragmentations(&site, host));
+    let before = count_defragmentations();
     clients.delete("live/");
     let has_met_lock = |host| site.lab.read(&node(host), "journalctl -u etcd-ha-maintain").contains("a run of etcd-ha");
     eventually("a member finds the lock", LIMIT, || (1..=3).any(has_met_lock));
-    assert_eq!((1..=3).map(|host| defragmentations(&site, host)).sum::<usize>(), before);
+    assert_eq!(count_defragmentations(), before);
     on_all("systemctl stop run-with-lock");
 
     eventually("the cluster accepts writes", LIMIT, || accepts_writes(&site));
     assert!(clients.sizes().iter().all(|size| *size < QUOTA / 2), "{:?}", clients.sizes());
-    assert!((1..=3).all(|host| defragmentations(&site, host) > 0));
+    assert!(count_defragmentations().iter().zip(before).all(|(count, earlier)| *count > earlier));
     assert_one_defragmentation_at_a_time(&site);
     assert_eq!(members.etcdctl(2, "get kept --print-value-only"), "second");
     assert_eq!(site.pids(), pids);
