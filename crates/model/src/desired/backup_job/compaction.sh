@@ -41,7 +41,9 @@ measure_history() {
   estimated_history_bytes=0
   # The values of a large deletion could fill the memory. They stay as long as possible, since `undelete` may need them.
   if [ $((keys_before_sample - keys_now)) -gt "$sampled" ]; then return 0; fi
-  in_base64=$(first_watch_answer --prefix '' --prev-kv --rev $((revision - sampled + 1)) | grep -o '"prev_kv":{[^}]*' | wc -c)
+  # The answer also has the revisions that clients have written since the status was read. Those are not part of the sample.
+  in_base64=$(first_watch_answer --prefix '' --prev-kv --rev $((revision - sampled + 1)) | grep -oE '"(prev_)?kv":[{][^}]*' |
+    sed -nE "/^.kv.:.*.mod_revision.:$((revision + 1))(,|\$)/q; /^.prev_kv/p" | wc -c)
   estimated_history_bytes=$((in_base64 * 3 * (revision - oldest) / 4 / sampled))
 }
 
