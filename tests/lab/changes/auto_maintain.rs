@@ -71,15 +71,15 @@ pub fn a_full_cluster_whose_keys_were_deleted_accepts_writes_again() {
     std::thread::sleep(Duration::from_secs(4));
     assert_eq!(members.etcdctl(1, "get kept --print-value-only --rev 2"), "first", "a compaction would free nothing");
 
-    // Each lock stands for a run.
     let on_all = |script: &str| (1..=3).for_each(|host| _ = site.lab.read(&node(host), script));
-    on_all("systemd-run -q --unit run-with-lock flock /run/etcd-ha/lock sleep infinity");
+    on_all("systemctl stop etcd-ha-maintain");
     assert!(clients.fill(keys("more/", 2000)));
-    on_all("flock /run/etcd-ha/maintenance true");
     // A burst of writes leaves free pages. Without a second round, a defragmentation alone might make room.
-    (1..=3).for_each(|host| _ = members.etcdctl(host, "--command-timeout 60s defrag"));
-    members.etcdctl(1, "alarm disarm");
+    site.run("maintain --yes");
     assert!(clients.fill(keys("last/", 2000)));
+    // Each lock stands for a run.
+    on_all("systemd-run -q --unit run-with-lock flock /run/etcd-ha/lock sleep infinity");
+    on_all("systemctl start etcd-ha-maintain");
     let count_defragmentations = || [1, 2, 3].map(|host| defragmentations(&site, host));
     let before = count_defragmentations();
     clients.delete("live/");
