@@ -136,7 +136,7 @@ const WRITERS: u64 = 4;
 /// The writers overwrite one key until they have written 20 times the quota, at 2.5 % of the quota between two looks. With the default
 /// quota, 200 KiB per second are 0.3 %. Like a client that knows all endpoints, a writer asks the next member if one is down.
 fn write_share_of_twenty_quotas(clients: &Clients) {
-    const VALUE_BYTES: u64 = 16 << 10;
+    const VALUE_BYTES: u64 = 8 << 10;
     let writes_per_quota = QUOTA / VALUE_BYTES / WRITERS;
     let pause = Duration::from_secs(40) / u32::try_from(writes_per_quota).unwrap();
     for number in 0..20 * writes_per_quota {
