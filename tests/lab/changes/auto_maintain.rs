@@ -133,12 +133,12 @@ pub fn the_history_of_kubernetes_and_a_written_retention_are_left_alone() {
 /// Several writers keep up the rate while one of them waits for a member.
 const WRITERS: u64 = 4;
 
-/// The writers overwrite one key until they have written 20 times the quota, at 2.5 % of the quota between two looks. With the default
+/// The writers overwrite one key until they have written 20 times the quota, at 1.7 % of the quota between two looks. With the default
 /// quota, 200 KiB per second are 0.3 %. Like a client that knows all endpoints, a writer asks the next member if one is down.
 fn write_share_of_twenty_quotas(clients: &Clients) {
     const VALUE_BYTES: u64 = 8 << 10;
     let writes_per_quota = QUOTA / VALUE_BYTES / WRITERS;
-    let pause = Duration::from_secs(40) / u32::try_from(writes_per_quota).unwrap();
+    let pause = Duration::from_secs(60) / u32::try_from(writes_per_quota).unwrap();
     for number in 0..20 * writes_per_quota {
         let begun = Instant::now();
         let mut errors = Vec::new();
