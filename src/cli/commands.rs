@@ -10,7 +10,7 @@ use crate::cli::tips::with_tip;
 use crate::cli::{completions, limits};
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use common::error::{Error, ExitStatus};
-use report::{Output, Surroundings};
+use report::{Event, Output, Surroundings, json_line};
 use std::ffi::OsString;
 use std::process::ExitCode;
 
@@ -126,7 +126,8 @@ fn run(args: impl Iterator<Item = OsString>, output: Output) -> ExitStatus {
         secrets: std::sync::Mutex::default(),
         is_clock_checked: false.into(),
     };
-    if context.is_json() && WITHOUT_JSON.contains(&words.as_str()) {
+    let prints_json = context.is_json() && !WITHOUT_JSON.contains(&words.as_str());
+    if context.is_json() && !prints_json {
         output.warn(&format!("`-o json` has no effect on `{words}`"));
     }
     cli.command.run(context).unwrap_or_else(|error| {
@@ -134,8 +135,19 @@ fn run(args: impl Iterator<Item = OsString>, output: Output) -> ExitStatus {
         if error.exit() != ExitStatus::Interrupted {
             output.err(&error.render());
         }
+        if prints_json {
+            print_as_json(&error, &output);
+        }
         error.exit()
     })
+}
+
+fn print_as_json(error: &Error, output: &Output) {
+    let event =
+        Event::Error { kind: error.kind().to_owned(), exit: error.exit(), message: error.line(), hint: error.hint() };
+    if let Err(failure) = output.out(&json_line(time::OffsetDateTime::now_utc(), &event)) {
+        output.warn(&common::error::line(&failure));
+    }
 }
 
 #[cfg(test)]

@@ -36,7 +36,7 @@ use model::inventory::Inventory;
 use operations::{Intent, Request, Settings, next_pass, require_known_version};
 use pki::Fingerprint;
 use query::{FleetOptions, Hosts};
-use report::{Activity, Event};
+use report::{Activity, Event, Reporter};
 use std::cell::RefCell;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -99,10 +99,10 @@ impl Operation {
         select_hosts(&inventory, &self.limit)?;
         require_known_version(&inventory.version)?;
         limits::allow_connections(inventory.hosts.len())?;
-        let upgrade = if let Intent::Deploy { upgrade, .. } = &options.intent { Some(upgrade) } else { None };
         // The members would replace the backups that the key can read. A command might ask for a passphrase at every deploy.
-        if let (Some(_), true, Some(storage::SecretSource::File(_))) =
-            (upgrade, inventory.backup.has_own_schedule(), &inventory.backup.identity)
+        if matches!(options.intent, Intent::Deploy { .. })
+            && inventory.backup.has_own_schedule()
+            && matches!(inventory.backup.identity, Some(storage::SecretSource::File(_)))
         {
             storage::encryption::check_identity(inventory.backup.identity.as_ref(), &inventory.backup.recipients)?;
         }
@@ -124,68 +124,27 @@ impl Operation {
         let activity = probe.then(Activity::default);
         let reporter = context.operation_reporter(options.command, &inventory.cluster, activity.clone());
         let user = who();
-        let named = options.intent.named_host().filter(|host| inventory.host(host).is_none());
-        reporter.emit(Event::RunStarted {
-            command: options.command.to_owned(),
-            cluster: inventory.cluster.clone(),
-            hosts: inventory.hosts.iter().map(|host| host.name.clone()).chain(named.map(str::to_owned)).collect(),
-            by: Some(user.clone()),
-        });
-        // A run names them only when it installs the release.
-        let previews_upgrade = upgrade.is_some() && options.rolling.dry_run && options.command != "deploy";
-        let defects = if previews_upgrade { version::short_warning(&inventory.version) } else { None };
-        let advice = if upgrade.is_some() { &inventory.advice[..] } else { &[] };
-        for message in inventory.warnings.iter().chain(advice).cloned().chain(defects) {
-            reporter.emit(Event::Warning { host: None, message });
-        }
+        announce_run(&reporter, &inventory, &options, &user);
         report_round_trips(context, &reporter);
         let (credentials, asker) = credentials(context, password, &reporter);
         let provisioning = options.provisioning.as_ref();
-        let snapshots = match (&options.confirmation, provisioning) {
-            (Confirmation::Destroy { snapshots, .. }, _) => snapshots.clone(),
-            (_, Some(provisioning)) => provisioning.snapshot.place(&inventory.cluster),
-            (_, None) => SnapshotPlace::Unwanted,
-        };
         let ca_passphrase = provisioning.map(|provisioning| provisioning.ca_passphrase.clone());
         let (health_timeout, forks) = (self.health_timeout, self.forks.into());
         let mut host_options = FleetOptions::new(credentials, become_password, Patience::default().call, forks);
         host_options.direct = self.direct;
-        host_options.may_borrow = matches!(options.intent, Intent::Certificates { .. });
-        host_options.may_lack_password = options.intent.works_without_password();
+        apply_intent(&mut host_options, &options);
         host_options.frozen_pki = context.global.frozen_pki;
-        host_options.purpose = match options.intent {
-            _ if !options.rolling.dry_run => Purpose::Use,
-            Intent::Deploy { .. } => Purpose::Plan,
-            _ => Purpose::DryRun,
-        };
         if matches!(options.intent, Intent::Deploy { .. }) {
             host_options.deploy_limit.clone_from(&self.limit);
         }
         host_options.health_timeout = health_timeout;
-        host_options.snapshots = snapshots;
+        host_options.snapshots = choose_snapshot_place(&options, &inventory.cluster);
         host_options.run = Some(RunName { id: run_id(), by: user, command: options.command.to_owned() });
         host_options.invocation = context.describe_invocation(&inventory);
         host_options.invocation.playbook.clone_from(&options.own_playbook);
-        host_options.may_revert = options.may_revert;
-        host_options.may_create_cluster = matches!(options.intent, Intent::Deploy { .. });
         host_options.bandwidth = provisioning.and_then(|provisioning| provisioning.bandwidth.clone());
         host_options.passphrase_provider = ca_passphrase.map(|flags| flags.provider(asker.clone(), reporter.clone()));
-        let (intent, dry_run) = (options.intent.clone(), options.rolling.dry_run);
-        let request = Request {
-            inventory: inventory.clone(),
-            limit: self.limit,
-            intent,
-            take_over: options.take_over,
-            cuts_off_clients: options.cuts_off_clients,
-            may_disable_auth: options.may_disable_auth,
-            new_cluster: options.new_cluster,
-            discards_writes: options.discards_writes,
-            as_inventory: options.as_inventory,
-            keeps_backup_users: options.keeps_backup_users,
-            discards_v2_keys: options.discards_v2_keys,
-            dry_run,
-            nonce: rand::random(),
-        };
+        let request = build_request(inventory.clone(), self.limit, &options);
         host_options.silence.set_needed_addresses(request.list_needed_addresses());
         let execution =
             Execution { context, options: &options, reporter: &reporter, request: &request, edits: RefCell::default() };
@@ -205,7 +164,7 @@ impl Operation {
             ended => ended.ok(),
         };
         let mut conclusion = execution.conclude(ended.as_ref());
-        let pki_changed = !dry_run && folder != Fingerprint::of(&inventory.pki);
+        let pki_changed = !request.dry_run && folder != Fingerprint::of(&inventory.pki);
         // The notes on a new cluster name the folder already.
         let is_new =
             matches!(&ended, Some((Ok(outcome), _)) if outcome.run.founded) && conclusion.exit == ExitStatus::Done;
@@ -214,6 +173,7 @@ impl Operation {
             execution.print_plan(outcome)?;
         }
         reporter.emit(Event::RunFinished {
+            kind: conclusion.find_kind(ended.as_ref()).map(str::to_owned),
             command: options.command.to_owned(),
             cluster: inventory.cluster.clone(),
             exit: conclusion.exit,
@@ -225,5 +185,63 @@ impl Operation {
         });
         reporter.finish();
         Ok(conclusion.exit)
+    }
+}
+
+/// Reports the start of the run, and the inventory's warnings.
+fn announce_run(reporter: &Reporter, inventory: &Inventory, options: &RunOptions<'_>, user: &str) {
+    let is_deploy = matches!(options.intent, Intent::Deploy { .. });
+    let named = options.intent.named_host().filter(|host| inventory.host(host).is_none());
+    reporter.emit(Event::RunStarted {
+        command: options.command.to_owned(),
+        cluster: inventory.cluster.clone(),
+        hosts: inventory.hosts.iter().map(|host| host.name.clone()).chain(named.map(str::to_owned)).collect(),
+        by: Some(user.to_owned()),
+    });
+    // A run names them only when it installs the release.
+    let previews_upgrade = is_deploy && options.rolling.dry_run && options.command != "deploy";
+    let defects = if previews_upgrade { version::short_warning(&inventory.version) } else { None };
+    let advice = if is_deploy { &inventory.advice[..] } else { &[] };
+    for message in inventory.warnings.iter().chain(advice).cloned().chain(defects) {
+        reporter.emit(Event::Warning { host: None, message });
+    }
+}
+
+/// Sets the options for the hosts that depend on what the command does.
+fn apply_intent(host_options: &mut FleetOptions, options: &RunOptions<'_>) {
+    host_options.may_borrow = matches!(options.intent, Intent::Certificates { .. });
+    host_options.may_lack_password = options.intent.works_without_password();
+    host_options.purpose = match options.intent {
+        _ if !options.rolling.dry_run => Purpose::Use,
+        Intent::Deploy { .. } => Purpose::Plan,
+        _ => Purpose::DryRun,
+    };
+    host_options.may_revert = options.may_revert;
+    host_options.may_create_cluster = matches!(options.intent, Intent::Deploy { .. });
+}
+
+fn choose_snapshot_place(options: &RunOptions<'_>, cluster: &str) -> SnapshotPlace {
+    match (&options.confirmation, &options.provisioning) {
+        (Confirmation::Destroy { snapshots, .. }, _) => snapshots.clone(),
+        (_, Some(provisioning)) => provisioning.snapshot.place(cluster),
+        (_, None) => SnapshotPlace::Unwanted,
+    }
+}
+
+fn build_request(inventory: Arc<Inventory>, limit: Vec<String>, options: &RunOptions<'_>) -> Request {
+    Request {
+        inventory,
+        limit,
+        intent: options.intent.clone(),
+        take_over: options.take_over,
+        cuts_off_clients: options.cuts_off_clients,
+        may_disable_auth: options.may_disable_auth,
+        new_cluster: options.new_cluster,
+        discards_writes: options.discards_writes,
+        as_inventory: options.as_inventory,
+        keeps_backup_users: options.keeps_backup_users,
+        discards_v2_keys: options.discards_v2_keys,
+        dry_run: options.rolling.dry_run,
+        nonce: rand::random(),
     }
 }

@@ -10,12 +10,12 @@ const DEPENDENCIES: [(&str, &str); 5] = [
     (
         "etcd-ha-diagnosis",
         "data-encoding etcd-ha-common etcd-ha-etcd etcd-ha-model etcd-ha-pki semver serde serde_json \
-         thiserror time",
+         strum thiserror time",
     ),
     (
         "etcd-ha-model",
         "bech32 data-encoding etcd-ha-common etcd-ha-etcd etcd-ha-pki ipnet miette prost schemars semver \
-         serde serde-saphyr serde_json sha2 thiserror time zeroize",
+         serde serde-saphyr serde_json sha2 strum thiserror time zeroize",
     ),
     (
         "etcd-ha-etcd",
@@ -25,7 +25,7 @@ const DEPENDENCIES: [(&str, &str); 5] = [
     (
         "etcd-ha-pki",
         "data-encoding etcd-ha-common futures getrandom p12-keystore p256 p384 pkcs8 rcgen rsa rustls \
-         serde sha2 tempfile thiserror time x509-parser zeroize",
+         serde sha2 strum tempfile thiserror time x509-parser zeroize",
     ),
     (
         "etcd-ha-common",

@@ -97,7 +97,7 @@ pub enum Step {
 
 /// The steps of a task on the host.
 pub fn steps(task: &HostTaskKind, node: &HostNode<'_>, host_files: impl Fn() -> Rc<HostFiles>) -> Vec<Step> {
-    if node.host.is_pod()
+    if !node.host.supervisor().uses_systemd()
         && let Some(steps) = crate::pods::list_steps_for_pod(task, node)
     {
         return steps;
@@ -180,7 +180,7 @@ pub fn activate(
     join: Option<String>,
     record: Option<SpecRecord>,
 ) -> Vec<Step> {
-    let takes_over = node.facts.installation().is_foreign() && !newer && node.cluster.pass.restore.is_none();
+    let takes_over = !node.facts.supervisor().uses_our_files() && !newer && node.cluster.pass.restore.is_none();
     let mut steps = if takes_over { vec![Step::StopTimer, Step::KeepFound] } else { Vec::new() };
     steps.push(Step::BeginActivation(generation.clone(), record.map(Arc::new)));
     let turn = node

@@ -268,7 +268,7 @@ impl Sim<'_> {
             if needs.installed {
                 files.insert(host.name.as_str(), Arc::new(installed(&self.site.borrow().machines[place].disk)));
             }
-            if needs.desired && !host.is_pod() {
+            if needs.desired && !host.supervisor().gets_files_from_kubeadm() {
                 let membership = membership.as_ref().map_err(|_| self.lost(place, "it cannot be reached"))?;
                 desired.insert(host.name.as_str(), self.desired(host, membership).await?);
             }

@@ -93,7 +93,7 @@ impl Sequence<'_> {
         text.extend(ended.iter().flat_map(steps).map(|step| format!("plan: {step}\n")));
         for failure in ended.iter().flat_map(|outcome| &outcome.run.failures) {
             text += &format!("error: {}\n{}\n", line(&failure.source), failure.hint().unwrap_or_default());
-            let outcome = report::Outcome::Failed { error: line(&failure.source), hint: failure.hint() };
+            let outcome = report::Outcome::of_error(&failure.source);
             let event = Event::TaskFinished {
                 host: failure.host.clone(),
                 task: failure.task.as_str().into(),

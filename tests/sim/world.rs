@@ -146,7 +146,7 @@ impl Sim<'_> {
             HostTaskKind::Start(_) | HostTaskKind::StartRestored(_) => {
                 Ok(!self.until(place, Stage::Peers, LISTEN_LIMIT).await?)
             }
-            HostTaskKind::Restart(_) | HostTaskKind::ReturnManifest(_) if node.host.is_pod() => {
+            HostTaskKind::Restart(_) | HostTaskKind::ReturnManifest(_) if !node.host.supervisor().uses_systemd() => {
                 self.until(place, Stage::Peers, LISTEN_LIMIT).await.map(|_| false)
             }
             HostTaskKind::Restart(_) if node.turn.is_some_and(|turn| turn.without_quorum) => {

@@ -98,6 +98,17 @@ impl ExitStatus {
         }
     }
 
+    /// The `kind` in JSON of an error that has no more exact one.
+    #[must_use]
+    pub const fn kind(self) -> &'static str {
+        match self {
+            Self::RolledBack => "rolled-back",
+            Self::Usage => "usage",
+            Self::Pending => "pending",
+            other => other.word(),
+        }
+    }
+
     /// The next step for the user: a sentence without a full stop.
     #[must_use]
     pub const fn next_step(self) -> Option<&'static str> {
@@ -143,6 +154,11 @@ pub trait Explain: std::error::Error + Send + Sync + 'static {
         ExitStatus::Failed
     }
 
+    /// The error's name in JSON, which does not change with its wording.
+    fn kind(&self) -> &'static str {
+        self.exit().kind()
+    }
+
     /// Replaces message and causes, for errors that quote a file.
     fn excerpt(&self) -> Option<String> {
         None
@@ -164,6 +180,12 @@ impl Error {
     #[must_use]
     pub fn exit(&self) -> ExitStatus {
         self.0.exit()
+    }
+
+    /// See [`Explain::kind`].
+    #[must_use]
+    pub fn kind(&self) -> &'static str {
+        self.0.kind()
     }
 
     /// See [`Explain::hint`].

@@ -68,7 +68,7 @@ impl BackupStatus {
     pub fn of_cluster(cluster: &Cluster<'_>) -> Option<Self> {
         cluster.inventory.backup.schedule.as_ref()?;
         let is_default_job = cluster.inventory.backup.is_default_job;
-        if is_default_job && cluster.observed().any(|(_, facts)| facts.installation().awaits_takeover()) {
+        if is_default_job && cluster.observed().any(|(_, facts)| facts.awaits_takeover()) {
             return None;
         }
         let mut timers = Vec::new();

@@ -56,12 +56,12 @@ pub fn drift(
     facts: &HostFacts,
 ) -> Vec<Drift> {
     let layout = HostLayout::of(host);
-    if facts.installation().is_foreign() {
+    if facts.supervisor().forbids_changes_to_files() {
         let drift = Drift {
             kind: "not_taken_over",
             message: "the unit that others set up; `deploy --take-over` replaces it".to_owned(),
         };
-        return if facts.installation().is_read_only() { Vec::new() } else { vec![drift] };
+        return if facts.supervisor().stays_with_other_tool() { Vec::new() } else { vec![drift] };
     }
     if facts.installation() == Installation::Rewritten {
         return vec![Drift { kind: "unit", message: "a unit that something else has written".to_owned() }];

@@ -111,7 +111,7 @@ pub fn notes(host: &Host, facts: &HostFacts) -> Vec<Objection> {
     if let Some(message) = facts.config.rolled_back.as_deref().and_then(rolled_back) {
         note(Subject::LastChange, message);
     }
-    if !host.is_pod()
+    if host.supervisor().uses_systemd()
         && let Some(message) = dependents_warning(facts)
     {
         note(Subject::Dependents, message);
@@ -211,7 +211,7 @@ pub fn unfit(node: &HostNode<'_>) -> Vec<Objection> {
     for path in &facts.mounts.read_only {
         failed(Subject::Writing, format!("`{path}` cannot be written"), Some(&read_only_hint(host, path)));
     }
-    if let Some(drop_in) = facts.service.replaces.as_ref().filter(|_| !facts.installation().has_other_unit()) {
+    if let Some(drop_in) = facts.service.replaces.as_ref().filter(|_| facts.supervisor().starts_by_our_unit()) {
         let message = format!("`{drop_in}` has systemd start another program instead of the member's");
         let hint = "delete its `ExecStart=` lines, or the whole file, and run `systemctl daemon-reload` on the host; options of etcd \
                     belong into the inventory's `etcd.settings`";
@@ -234,6 +234,31 @@ pub fn unfit(node: &HostNode<'_>) -> Vec<Objection> {
             format!("no program can be run from `{}`, since {mount} is mounted with `noexec`", host.paths.install);
         failed(Subject::Writing, message, Some("choose another `paths.install`, or mount it without `noexec`"));
     }
+    report_wrong_listen_addresses(host, facts, &mut failed);
+    report_lack_of_space(node, &mut failed);
+    if let Some(skew) = facts.system.clock_skew.filter(|skew| skew.abs() > MAX_SKEW) {
+        let (seconds, direction) = (skew.abs(), direction(skew));
+        let message =
+            format!("its clock is {seconds:.0} s {direction} the controller's; certificates would not be valid there");
+        failed(Subject::Clock, message, Some("set the clocks by NTP"));
+    }
+    let mut others = node.cluster.observed().filter(|(other, _)| other.name != host.name);
+    if let Some((other, _)) = others.find(|(_, other)| same_machine(facts, other)) {
+        failed(
+            Subject::Machine,
+            format!("the host is the same machine as `{}`", other.name),
+            Some("correct `address` or `ssh.address`, so that each member has a machine of its own"),
+        );
+    }
+    unfit
+}
+
+/// Calls `failed` with the subject, the message and the hint of each problem of the host's `listen`.
+fn report_wrong_listen_addresses(
+    host: &Host,
+    facts: &HostFacts,
+    failed: &mut impl FnMut(Subject, String, Option<&str>),
+) {
     for address in host.listen.iter().filter(|address| !address.is_unspecified() && !facts.has_address(**address)) {
         let message = format!("the host does not have the address {address} of its `listen`");
         failed(
@@ -248,6 +273,11 @@ pub fn unfit(node: &HostNode<'_>) -> Vec<Objection> {
         let message = "it would listen on all addresses, so `local_plaintext` needs `listen`".to_owned();
         failed(Subject::ClientPort, message, Some("list the host's own addresses in `listen`"));
     }
+}
+
+/// Calls `failed` for each disk that has no room for the release or for a new member's data.
+fn report_lack_of_space(node: &HostNode<'_>, failed: &mut impl FnMut(Subject, String, Option<&str>)) {
+    let (host, facts) = (node.host, node.facts);
     let version = node.cluster.inventory.version.to_string();
     let release = (!facts.releases.contains_key(&version)).then_some((
         Subject::ReleaseSpace,
@@ -268,21 +298,6 @@ pub fn unfit(node: &HostNode<'_>) -> Vec<Objection> {
             failed(subject, format!("inodes are nearly used up on {}", space.mount), Some(hint));
         }
     }
-    if let Some(skew) = facts.system.clock_skew.filter(|skew| skew.abs() > MAX_SKEW) {
-        let (seconds, direction) = (skew.abs(), direction(skew));
-        let message =
-            format!("its clock is {seconds:.0} s {direction} the controller's; certificates would not be valid there");
-        failed(Subject::Clock, message, Some("set the clocks by NTP"));
-    }
-    let mut others = node.cluster.observed().filter(|(other, _)| other.name != host.name);
-    if let Some((other, _)) = others.find(|(_, other)| same_machine(facts, other)) {
-        failed(
-            Subject::Machine,
-            format!("the host is the same machine as `{}`", other.name),
-            Some("correct `address` or `ssh.address`, so that each member has a machine of its own"),
-        );
-    }
-    unfit
 }
 
 /// The version of the host's systemd, if etcd-ha cannot work with it.

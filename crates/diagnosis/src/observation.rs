@@ -231,7 +231,7 @@ impl<'a> Observation<'a> {
     /// Whether something else manages members, so that most commands are refused.
     #[must_use]
     pub fn has_foreign_members(&self) -> bool {
-        self.nodes().any(|node| node.facts.installation().is_foreign())
+        self.nodes().any(|node| node.facts.supervisor().forbids_changes_to_files())
     }
 
     /// Whether a run could change the member list now.

@@ -32,7 +32,7 @@ pub(crate) fn finding(observation: &Observation<'_>) -> Option<Finding> {
     }
     let is_read_only = cluster.inventory.adopted().is_some_and(|adopted| adopted.read_only);
     // A member that is taken over has the ID in its own files, which the inventory does not change.
-    let inventory_has_the_id = cluster.observed().all(|(_, facts)| facts.installation().is_foreign());
+    let inventory_has_the_id = cluster.observed().all(|(_, facts)| !facts.supervisor().uses_our_files());
     for side in &split.sides {
         if is_read_only {
             finding = finding.outside(steps_to_keep(side, &split));

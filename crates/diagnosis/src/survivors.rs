@@ -1,7 +1,7 @@
 //! Decides whether a cluster has lost its quorum for good, and from which member it is recovered.
 
-use super::cause::Obstacle;
 use super::refusal::Refusal;
+use crate::refusal::RecoveryObstacle;
 use model::cluster::bootstrap::split::Split;
 use model::cluster::health::{ClusterHealth, quorum};
 use model::cluster::{Cluster, Survivor};
@@ -20,23 +20,25 @@ pub fn best<'a>(
     let members = cluster.members.as_deref();
     if members.is_some_and(|members| members.undecided().is_some()) || Split::of(cluster).is_some() {
         if from.is_none() {
-            return Err(Obstacle::DataDiffers.into());
+            return Err(RecoveryObstacle::DataDiffers.into());
         }
     } else if members.is_some_and(ClusterHealth::has_quorum) {
-        return Err(Obstacle::HasQuorum.into());
+        return Err(RecoveryObstacle::HasQuorum.into());
     }
     if survivors.is_empty() && cluster.observed().any(|(_, facts)| facts.is_retired()) {
-        return Err(Obstacle::OnlyRemovedHosts.into());
+        return Err(RecoveryObstacle::OnlyRemovedHosts.into());
     }
     let Some(best) = survivors.iter().find(|survivor| from.is_none_or(|name| name == survivor.host.name)) else {
-        return Err(from.map_or(Obstacle::NoSurvivor, |host| Obstacle::NoDataOn { host: host.to_owned() }).into());
+        return Err(from
+            .map_or(RecoveryObstacle::NoSurvivor, |host| RecoveryObstacle::NoDataOn { host: host.to_owned() })
+            .into());
     };
     if from.is_some() {
         return Ok(best.host);
     }
     let intact: Vec<_> = survivors.iter().filter(|survivor| survivor.damage.is_none()).collect();
     if intact.iter().any(|other| other.cluster != best.cluster || other.last.is_none()) {
-        return Err(Obstacle::LogsNotComparable.into());
+        return Err(RecoveryObstacle::LogsNotComparable.into());
     }
     let listed = members.filter(|members| !members.list().is_empty()).map(ClusterHealth::voters);
     let voters = listed.unwrap_or(cluster.inventory.hosts.len() + gone);
@@ -44,7 +46,8 @@ pub fn best<'a>(
         return Ok(best.host);
     }
     let have_moved = intact.iter().any(|survivor| survivor.moved);
-    Err(Obstacle::QuorumCanReturn { intact: intact.len(), voters, best: best.host.name.clone(), have_moved }.into())
+    Err(RecoveryObstacle::QuorumCanReturn { intact: intact.len(), voters, best: best.host.name.clone(), have_moved }
+        .into())
 }
 
 #[cfg(test)]

@@ -1,8 +1,8 @@
 //! Decides how the last restore can be undone.
 
-use super::cause::Obstacle;
 use super::command::command_line;
 use super::refusal::Refusal;
+use crate::refusal::RecoveryObstacle;
 use common::shell::quote;
 use data_encoding::BASE64;
 use etcd::version::can_bump_revision;
@@ -82,7 +82,7 @@ pub fn require_hosts(last: &LastRestore<'_>) -> Result<(), Refusal> {
     if !last.is_stranded() {
         return Ok(());
     }
-    Err(Obstacle::RestoreStranded { restore: last.record.to_string(), members: last.record.members }.into())
+    Err(RecoveryObstacle::RestoreStranded { restore: last.record.to_string(), members: last.record.members }.into())
 }
 
 /// Says how to get back what a restore has dropped without an undo, which would lose the writes since. `snapshot` is the path of the
@@ -100,7 +100,7 @@ pub fn advise_put_back(inventory: &Inventory, snapshot: &str, record: &RestoreRe
 /// Why the old cluster could not serve again.
 fn outage(cluster: &Cluster<'_>, record: &RestoreRecord, is_done: bool) -> Option<Refusal> {
     if record.serving == 0 {
-        return is_done.then(|| Obstacle::NoneServedBefore { restore: record.to_string() }.into());
+        return is_done.then(|| RecoveryObstacle::NoneServedBefore { restore: record.to_string() }.into());
     }
     let has_old = |&(host, facts): &(&Host, &HostFacts)| {
         to_undo(facts).is_some_and(|own| own.record == *record && own.has_old)
@@ -108,7 +108,7 @@ fn outage(cluster: &Cluster<'_>, record: &RestoreRecord, is_done: bool) -> Optio
     };
     let (there, voters) = (cluster.observed().filter(has_old).count(), record.former.members.len().max(record.serving));
     (there < quorum(voters))
-        .then(|| Obstacle::TooFewFromBefore { restore: record.to_string(), present: there, voters }.into())
+        .then(|| RecoveryObstacle::TooFewFromBefore { restore: record.to_string(), present: there, voters }.into())
 }
 
 /// Decides how to undo the last restore.
@@ -116,14 +116,15 @@ fn outage(cluster: &Cluster<'_>, record: &RestoreRecord, is_done: bool) -> Optio
 /// # Errors
 /// There is none, or the cluster would be down afterwards, and `allow_outage` is false.
 pub fn undo(cluster: &Cluster<'_>, allow_outage: bool) -> Result<Undo, Refusal> {
-    let last = cluster.last_restore().ok_or(Obstacle::NothingToUndo)?;
+    let last = cluster.last_restore().ok_or(RecoveryObstacle::NothingToUndo)?;
     let restores = || cluster.observed().filter_map(|(host, facts)| Some((host.name.as_str(), to_undo(facts)?)));
     let record = match (last.record.undoes, last.is_only_staged()) {
         (false, true) => return Ok(Undo::Cancel(last.record.clone())),
         (false, false) => last.record,
-        (true, true) => {
-            restores().map(|(_, own)| &own.record).max_by_key(|record| record.number).ok_or(Obstacle::NothingToUndo)?
-        }
+        (true, true) => restores()
+            .map(|(_, own)| &own.record)
+            .max_by_key(|record| record.number)
+            .ok_or(RecoveryObstacle::NothingToUndo)?,
         (true, false) if last.is_at(Stage::Done) => return Ok(Undo::Done),
         (true, false) => return require_hosts(&last).map(|()| Undo::Resume(last.record.clone())),
     };

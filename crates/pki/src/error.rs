@@ -15,7 +15,8 @@ pub const EXPIRED_CA: &str = "members with an expired CA reject each other, so r
     `etcd-ha certs renew --ca --allow-outage` extends the CA, and `etcd-ha certs rotate-ca --allow-outage` replaces it";
 
 /// Why certificates cannot be read, issued or written.
-#[derive(Debug, thiserror::Error)]
+#[derive(Debug, thiserror::Error, strum::IntoStaticStr)]
+#[strum(serialize_all = "kebab-case", prefix = "pki.")]
 pub enum PkiError {
     #[error("failed to read `{path}`")]
     Read { path: PathBuf, source: io::Error },
@@ -144,6 +145,10 @@ impl PkiError {
 }
 
 impl Explain for PkiError {
+    fn kind(&self) -> &'static str {
+        self.into()
+    }
+
     fn hint(&self) -> Option<String> {
         let hint = match self {
             Self::Ca { files, problem } => return problem.hint(files),

@@ -32,7 +32,7 @@ use etcd::users::UserTable;
 use etcd::version;
 use futures::future::join_all;
 use hosts::fleet::users::read_user_table;
-use hosts::fleet::{Fleet, TaskError, blocking, find_v2_keys, read_cluster_from_database};
+use hosts::fleet::{Fleet, TaskError, V2Keys, blocking, find_v2_keys, read_cluster_from_database};
 use hosts::host::{Connection, HostError};
 use initial::initial_cluster_id;
 use inventory_text::{Given, for_ssh, inventory_text};
@@ -42,7 +42,8 @@ pub use member::{FILE_OPTIONS, Source};
 use model::cluster::found_version::prevailing_version;
 use model::cluster::health::ClusterHealth;
 use model::desired::upgrade::Runs;
-use model::inventory::{DocumentError, Inventory, Tls};
+use model::host::HostFacts;
+use model::inventory::{DocumentError, Host, Inventory, Tls};
 use model::users::gateway::{find_gateway_collisions, list_present_gateway_names};
 use operations::files::parse_inventory;
 use report::one_line;
@@ -193,33 +194,11 @@ impl Hosts {
         inventory.pki.dir = pki.to_owned();
         inventory.hosts.retain(|host| read().any(|member| member.name() == host.name));
         credentials.files.write(pki)?;
-        let fleet = Arc::new(Fleet::new(Arc::new(inventory), self.fleet.reporter.clone(), self.fleet.options.clone()));
-        census.fleets.push(fleet.clone());
-        let certificates = fleet.controller.pki().await?;
-        blocking(move || certificates.persist()).await??;
-        fleet.controller.forget_pki().await;
-        if let Some(answer) = &census.answer {
-            require_answer(&*fleet.get_health_not_older_than(None).await?, &answer.member, has_login)?;
-        }
+        let fleet = self.connect_by_draft(census, inventory).await?;
         let hosts = &fleet.inventory.hosts;
         let facts =
             join_all(hosts.iter().map(|host| fleet.facts(host))).await.into_iter().collect::<Result<Vec<_>, _>>()?;
-        let mut unread_v2_keys = None;
-        let with_data = hosts.iter().zip(&facts).filter(|(_, facts)| facts.has_data());
-        let v2_keys = match with_data.min_by_key(|(_, facts)| !facts.unit.ready()) {
-            Some((host, facts)) if facts.unit.ready() => find_v2_keys(&fleet.connections, host).await?,
-            // Its files may be the reason why it is down.
-            Some((host, _)) => match find_v2_keys(&fleet.connections, host).await {
-                Err(error) if error.is_output_logged() => return Err(error.into()),
-                Err(error) => {
-                    unread_v2_keys =
-                        Some(format!("it may have v2 keys, which no backup has: {}", common::error::line(&error)));
-                    None
-                }
-                Ok(keys) => keys,
-            },
-            None => None,
-        };
+        let (v2_keys, unread_v2_keys) = search_for_v2_keys(&fleet, &facts).await?;
 
         // Before 3.4, the v2 API is on by default.
         let enables_v2 = v2_keys.is_some()
@@ -245,21 +224,13 @@ impl Hosts {
             risks.insert(0, LIST_OF_OPTIONS.to_owned());
         }
         risks.extend(unread_v2_keys);
-        let gateway_names = list_present_gateway_names(hosts.iter().zip(facts.iter().map(AsRef::as_ref)));
-        let known_users =
-            user_table.unwrap_or(UserTable { is_auth_enabled: has_auth == Some(true), ..UserTable::default() });
-        risks.extend(
-            find_gateway_collisions(&inventory, gateway_names, Some(&known_users)).iter().map(ToString::to_string),
-        );
+        risks.extend(describe_gateway_collisions(&inventory, hosts, &facts, user_table, has_auth));
         risks.extend(inventory.warn_of_single_member());
         risks.extend(inventory.warnings.iter().cloned());
-        let mut has_old_systemd = false;
-        for (host, facts) in hosts.iter().zip(&facts) {
-            if let Some(version) = find_too_old_systemd(facts) {
-                risks.insert(0, AdoptionObstacle::OldSystemd { host: host.name.clone(), version }.to_string());
-                has_old_systemd = true;
-                break;
-            }
+        let old_systemd = find_host_with_old_systemd(hosts, &facts);
+        let has_old_systemd = old_systemd.is_some();
+        if let Some(obstacle) = old_systemd {
+            risks.insert(0, obstacle.to_string());
         }
         let read: Vec<_> = read()
             .zip(facts)
@@ -286,6 +257,62 @@ impl Hosts {
             changes,
         })
     }
+
+    /// Returns a fleet for the draft of the inventory. Fails if a member that has answered before does not answer that fleet.
+    async fn connect_by_draft(&self, census: &mut Census<'_>, inventory: Inventory) -> Result<Arc<Fleet>, Error> {
+        let fleet = Arc::new(Fleet::new(Arc::new(inventory), self.fleet.reporter.clone(), self.fleet.options.clone()));
+        census.fleets.push(fleet.clone());
+        let certificates = fleet.controller.pki().await?;
+        blocking(move || certificates.persist()).await??;
+        fleet.controller.forget_pki().await;
+        if let Some(answer) = &census.answer {
+            require_answer(
+                &*fleet.get_health_not_older_than(None).await?,
+                &answer.member,
+                self.fleet.inventory.auth.is_some(),
+            )?;
+        }
+        Ok(fleet)
+    }
+}
+
+/// Searches one host with data for v2 keys, if possible one whose member runs. The text is a warning that the search has failed.
+async fn search_for_v2_keys(
+    fleet: &Fleet,
+    facts: &[Arc<HostFacts>],
+) -> Result<(Option<V2Keys>, Option<String>), TaskError> {
+    let with_data = fleet.inventory.hosts.iter().zip(facts).filter(|(_, facts)| facts.has_data());
+    let Some((host, facts)) = with_data.min_by_key(|(_, facts)| !facts.unit.ready()) else { return Ok((None, None)) };
+    match find_v2_keys(fleet.at(host)).await {
+        Ok(keys) => Ok((keys, None)),
+        Err(error) if facts.unit.ready() || error.is_output_logged() => Err(error),
+        // Its files may be the reason why it is down.
+        Err(error) => {
+            Ok((None, Some(format!("it may have v2 keys, which no backup has: {}", common::error::line(&error)))))
+        }
+    }
+}
+
+fn find_host_with_old_systemd(hosts: &[Host], facts: &[Arc<HostFacts>]) -> Option<AdoptionObstacle> {
+    hosts.iter().zip(facts).find_map(|(host, facts)| {
+        let version = find_too_old_systemd(facts)?;
+        Some(AdoptionObstacle::OldSystemd { host: host.name.clone(), version })
+    })
+}
+
+/// Describes each user as which the HTTP gateway could act. `user_table` is `None` if etcd's users could not be read.
+fn describe_gateway_collisions(
+    inventory: &Inventory,
+    hosts: &[Host],
+    facts: &[Arc<HostFacts>],
+    user_table: Option<UserTable>,
+    has_auth: Option<bool>,
+) -> Vec<String> {
+    let gateway_names = list_present_gateway_names(hosts.iter().zip(facts.iter().map(AsRef::as_ref)));
+    let known_users =
+        user_table.unwrap_or(UserTable { is_auth_enabled: has_auth == Some(true), ..UserTable::default() });
+    let collisions = find_gateway_collisions(inventory, gateway_names, Some(&known_users));
+    collisions.iter().map(ToString::to_string).collect()
 }
 
 fn describe(Member { process, source, .. }: &Member) -> Described {

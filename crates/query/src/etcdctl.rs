@@ -46,15 +46,7 @@ impl Hosts {
         let fleet = &self.fleet;
         let clusters =
             if has_endpoints(arguments) { HostClusters::default() } else { observe_clusters(fleet, on).await };
-        let Some(others) = clusters.other_hosts(on) else {
-            let hint =
-                "`--on HOST` runs etcdctl against the cluster of that host; `etcd-ha explain` shows how to keep one";
-            return Err(TaskError::problem(ExitStatus::Refused, clusters.describe(), hint).into());
-        };
-        if !others.is_empty() && uses_member_list(arguments) {
-            let hint = "omit `--cluster`, since the member list may still have the hosts of the other cluster";
-            return Err(TaskError::problem(ExitStatus::Refused, clusters.describe(), hint).into());
-        }
+        let others = list_hosts_of_other_clusters(&clusters, on, arguments)?;
         for other in &others {
             warn(&format!("etcdctl leaves out {other}, which belongs to a separate cluster"));
         }
@@ -66,8 +58,6 @@ impl Hosts {
         };
         let (host, etcdctl) = chosen?;
         access.login.take_if(|_| has_user(arguments));
-        let path =
-            |text: &str, number: u8| if text.is_empty() { String::new() } else { format!("/proc/self/fd/{number}") };
         // A member that serves both protocols sees the certificate, and so the user, only with TLS.
         let deployed = fleet.last_facts(host).await.and_then(|facts| as_deployed(host, &facts));
         let has_tls = !access.certificate.is_empty() && deployed.as_ref().unwrap_or(host).tls.serves_https();
@@ -95,9 +85,9 @@ impl Hosts {
         let mut setup = Setup {
             endpoints: all.iter().map(|host| advertised_url(&called(host))).collect(),
             own: own_address(&called(&running)).url(),
-            ca: path(&access.ca, 3),
-            certificate: path(&access.certificate, 4),
-            key: path(&access.key, 5),
+            ca: descriptor_path(&access.ca, 3),
+            certificate: descriptor_path(&access.certificate, 4),
+            key: descriptor_path(&access.key, 5),
         };
         // The inventory may lack the leader's host. With two clusters, the known leader may be that of the other one.
         if needs_leader(arguments)
@@ -106,8 +96,8 @@ impl Hosts {
         {
             setup.endpoints = vec![url];
         }
-        let is_foreign = !etcdctl.starts_with(&format!("{}/releases/", host.paths.install));
-        let script = script(&etcdctl, is_foreign, arguments, &variables(arguments, &setup), &access);
+        let is_installed_by_others = !etcdctl.starts_with(&format!("{}/releases/", host.paths.install));
+        let script = script(&etcdctl, is_installed_by_others, arguments, &variables(arguments, &setup), &access);
         let connection = fleet.connection(host).await?;
         // The administrator's key must not go to a host with an unverified host key.
         connection.check_trust().map_err(TaskError::from)?;
@@ -143,6 +133,28 @@ impl Hosts {
         }
         Ok(if code == 0 { ExitStatus::Done } else { ExitStatus::Command(code) })
     }
+}
+
+/// Returns the hosts that etcdctl has to leave out. Fails if it could still reach two clusters.
+fn list_hosts_of_other_clusters<'a>(
+    clusters: &'a HostClusters,
+    on: Option<&str>,
+    arguments: &[String],
+) -> Result<Vec<&'a str>, TaskError> {
+    let Some(others) = clusters.other_hosts(on) else {
+        let hint = "`--on HOST` runs etcdctl against the cluster of that host; `etcd-ha explain` shows how to keep one";
+        return Err(TaskError::problem(ExitStatus::Refused, clusters.describe(), hint));
+    };
+    if !others.is_empty() && uses_member_list(arguments) {
+        let hint = "omit `--cluster`, since the member list may still have the hosts of the other cluster";
+        return Err(TaskError::problem(ExitStatus::Refused, clusters.describe(), hint));
+    }
+    Ok(others)
+}
+
+/// The path at which etcdctl reads `content` from the file descriptor `number`. Empty if there is no content.
+fn descriptor_path(content: &str, number: u8) -> String {
+    if content.is_empty() { String::new() } else { format!("/proc/self/fd/{number}") }
 }
 
 /// Whether the last deploy has given the member another URL for clients.
@@ -189,7 +201,7 @@ fn active_etcdctl(facts: &HostFacts, allow_down: bool) -> Result<String, Unsuita
     let ours = facts.generation().and_then(Generation::release_folder).map(|release| format!("{release}/etcdctl"));
     let found = facts.service.started.as_ref().and_then(|process| process.etcdctl.clone());
     let Some(etcdctl) = found.or(ours) else {
-        if facts.installation().is_foreign() {
+        if !facts.supervisor().uses_our_programs() {
             let hint = "install one on the host, or run your own with `etcd-ha connect tunnel`";
             return Err(("its member is not taken over, and no etcdctl was found beside it".to_owned(), hint));
         }
@@ -206,7 +218,7 @@ fn active_etcdctl(facts: &HostFacts, allow_down: bool) -> Result<String, Unsuita
 /// The script that runs etcdctl.
 fn script(
     etcdctl: &str,
-    is_foreign: bool,
+    is_installed_by_others: bool,
     arguments: &[String],
     variables: &[(&str, String)],
     access: &Access,
@@ -217,7 +229,7 @@ fn script(
         "if [ ! -x {etcdctl} ]; then echo {etcdctl}' is not there' >&2; exit 1; fi",
         etcdctl = quote(etcdctl)
     );
-    if is_foreign {
+    if is_installed_by_others {
         text += &ForeignEtcdctlScript { etcdctl: &etcdctl }.text();
     } else {
         let _ = writeln!(text, "{OPEN_ETCDCTL}open_etcdctl {}", quote(etcdctl.trim_end_matches("/etcdctl")));
@@ -226,7 +238,7 @@ fn script(
         let _ = writeln!(text, "export {name}={}", quote(value));
     }
     let words: Vec<String> = arguments.iter().map(|word| quote(word)).collect();
-    let program = if is_foreign { "$as /proc/self/fd/6" } else { "$OPENED" };
+    let program = if is_installed_by_others { "$as /proc/self/fd/6" } else { "$OPENED" };
     // Some shells set close-on-exec for descriptors that `exec` opened, so each is passed on explicitly.
     let _ = write!(text, "echo {READY}\nexec {program} {} 3<&3 4<&4 5<&5 6<&6", words.join(" "));
     text

@@ -29,7 +29,7 @@ pub async fn survey(fleet: &Fleet, depth: Depth, limit: Duration) -> (Cluster<'_
     let relayed = fleet.clients.find_answering_members(&hosts_without_ssh);
     let in_quorum = async {
         if may_hide_quorum(&cluster) {
-            timeout(limit, find_hosts_in_quorum(&fleet.connections, &fleet.facts_cache)).await.ok()
+            timeout(limit, find_hosts_in_quorum(&fleet.facts_cache)).await.ok()
         } else {
             None
         }
@@ -56,8 +56,7 @@ pub async fn examine(fleet: &Fleet, limit: Duration) -> (Cluster<'_>, Details) {
     let running = join_all(fleet.inventory.hosts.iter().map(holder)).await.into_iter().flatten().next();
     let (cluster, mut details) = survey(fleet, Depth::Hashes, limit).await;
     details.running = running;
-    let close_up =
-        async |host: &Host| (host.name.clone(), timeout(limit, read_close_up(&fleet.connections, host)).await);
+    let close_up = async |host: &Host| (host.name.clone(), timeout(limit, read_close_up(fleet.at(host))).await);
     let close_ups = join_all(cluster.observed().map(|(host, _)| close_up(host))).await;
     for (name, result) in close_ups {
         let reason = match result {

@@ -94,7 +94,7 @@ impl Hosts {
 
     /// Has the hosts record the folder's client certificates. With `must_wait`, a slow host gets as much time as in any other command.
     pub async fn record_clients(&self, must_wait: bool) -> ClientRecord {
-        let Fleet { inventory, connections, facts_cache, .. } = &*self.fleet;
+        let Fleet { inventory, facts_cache, .. } = &*self.fleet;
         if must_wait {
             facts_cache.observe_all().await;
         } else {
@@ -103,7 +103,7 @@ impl Hosts {
         let cluster = self.fleet.read_cached_and_local_state(Needs::default()).await.ok();
         let old_copy_since = cluster.as_ref().and_then(|cluster| cluster.unfit_folder()).map(LocalPki::since);
         let are_all_hosts_observed = facts_cache.current_facts_by_host().len() == inventory.hosts.len();
-        let outcome = match update_pki_records(inventory, connections, facts_cache, PkiRecordScope::Clients).await {
+        let outcome = match update_pki_records(inventory, facts_cache, PkiRecordScope::Clients).await {
             Ok(0) if are_all_hosts_observed => RecordOutcome::NoHostKeepsRecord,
             Ok(0) => RecordOutcome::NoMemberReached,
             Ok(_) => RecordOutcome::Recorded,
@@ -145,7 +145,7 @@ impl Hosts {
     pub async fn history(&self) -> PerHost<(Vec<Note>, Option<NewerFormat>)> {
         let hosts = self.inventory().hosts.iter();
         join_all(hosts.map(|host| async {
-            (host.name.clone(), read_host_log(&self.fleet.connections, &self.fleet.inventory.cluster, host).await)
+            (host.name.clone(), read_host_log(&self.fleet.inventory.cluster, self.fleet.at(host)).await)
         }))
         .await
     }

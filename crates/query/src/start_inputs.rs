@@ -108,7 +108,7 @@ async fn read_start_inputs(
 
     let mut runs = Vec::new();
     if is_faulty {
-        let notes = read_past_runs(&fleet.connections, &fleet.inventory.cluster, host).await?;
+        let notes = read_past_runs(&fleet.inventory.cluster, fleet.at(host)).await?;
         runs = collect_runs(notes, &host.name, facts.system.clock_correction());
     }
     Ok(StartInputs { state, inputs, paths, runs })

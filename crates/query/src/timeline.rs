@@ -102,7 +102,7 @@ async fn of_host(fleet: &Fleet, cluster: &Cluster<'_>, host: &Host, period: Peri
     let (second, second_failure) = sample(fleet, host, facts, answers).await;
     evidence.samples = [first, second];
     read_log(fleet, host, facts, period, &mut evidence).await;
-    let notes = match timeout(LIMIT, read_past_runs(&fleet.connections, &fleet.inventory.cluster, host)).await {
+    let notes = match timeout(LIMIT, read_past_runs(&fleet.inventory.cluster, fleet.at(host))).await {
         Ok(notes) => notes.map_err(|error| line(&error)),
         Err(_elapsed) => Err("no answer in time".to_owned()),
     };
@@ -148,9 +148,7 @@ async fn read_log(fleet: &Fleet, host: &Host, facts: &HostFacts, period: Period,
         Excerpt::Event(time, event) if span.has(time - skew) => bursts.add(time - skew, event),
         Excerpt::Event(..) => {}
     };
-    let read =
-        timeout(limit, read_log_excerpts(&fleet.connections, host, facts, span.0 + skew..span.1 + skew, &mut take))
-            .await;
+    let read = timeout(limit, read_log_excerpts(&fleet.at(host), facts, span.0 + skew..span.1 + skew, &mut take)).await;
     evidence.problems.extend(match read {
         Ok(Ok(())) => evidence
             .log_begins

@@ -30,7 +30,8 @@ impl fmt::Display for DigestOrigin {
 }
 
 /// The reason why a release archive was not obtained. URLs in it contain neither passwords nor queries.
-#[derive(Debug, thiserror::Error)]
+#[derive(Debug, thiserror::Error, strum::IntoStaticStr)]
+#[strum(serialize_all = "kebab-case", prefix = "release.")]
 #[non_exhaustive]
 #[allow(missing_docs, reason = "the messages say it")]
 pub enum ReleaseError {
@@ -153,6 +154,10 @@ impl Fault {
 }
 
 impl Explain for ReleaseError {
+    fn kind(&self) -> &'static str {
+        self.into()
+    }
+
     fn hint(&self) -> Option<String> {
         let hint = match self {
             Self::Network { redirected_from: Some(first_server), .. } => {

@@ -1,7 +1,7 @@
 //! The events of a run.
 
 use crate::TaskName;
-use common::error::ExitStatus;
+use common::error::{ExitStatus, Explain, line};
 use serde::{Deserialize, Deserializer, Serialize};
 
 /// One thing that happened in a run. Its JSON form (`-o json`, run log) is a line with `event` as its tag.
@@ -159,12 +159,24 @@ pub enum Event {
         #[serde(flatten)]
         waits: Waits,
     },
+    /// A command has failed outside of a run.
+    Error {
+        kind: String,
+        #[serde(serialize_with = "exit_code", deserialize_with = "exit_from_code")]
+        exit: ExitStatus,
+        message: String,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        hint: Option<String>,
+    },
     /// Always the last event.
     RunFinished {
         command: String,
         cluster: String,
         #[serde(serialize_with = "exit_code", deserialize_with = "exit_from_code")]
         exit: ExitStatus,
+        /// The name of the failure or refusal that has decided `exit`.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        kind: Option<String>,
         /// The result on one line.
         message: String,
         /// What to know and to do next, one line each.
@@ -218,11 +230,21 @@ pub enum Outcome {
         changes: Vec<String>,
     },
     Failed {
+        /// The name of the error. Earlier releases logged none.
+        #[serde(default)]
+        kind: String,
         /// The message and its causes.
         error: String,
         #[serde(skip_serializing_if = "Option::is_none")]
         hint: Option<String>,
     },
+}
+
+impl Outcome {
+    #[must_use]
+    pub fn of_error(error: &dyn Explain) -> Self {
+        Self::Failed { kind: error.kind().to_owned(), error: line(error), hint: error.hint() }
+    }
 }
 
 fn exit_from_code<'de, D: Deserializer<'de>>(deserializer: D) -> Result<ExitStatus, D::Error> {

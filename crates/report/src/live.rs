@@ -142,7 +142,7 @@ mod tests {
             host: "node01".to_owned(),
             task: "stage_release".into(),
             title: None,
-            outcome: Outcome::Failed { error: "no space".to_owned(), hint: None },
+            outcome: Outcome::Failed { kind: "failed".into(), error: "no space".to_owned(), hint: None },
             seconds: 1.0,
         };
         let one = note(&mut live, failed);

@@ -290,7 +290,7 @@ impl Story {
                 }
                 Vec::new()
             }
-            (Outcome::Failed { error, hint }, play) => {
+            (Outcome::Failed { error, hint, .. }, play) => {
                 let failure =
                     Failure { hosts: vec![host.to_owned()], error: without_host(host, error), hint: hint.clone() };
                 match play {

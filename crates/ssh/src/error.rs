@@ -21,7 +21,8 @@ pub struct SshError {
 }
 
 /// What failed. [`SshError`] has the messages.
-#[derive(Debug)]
+#[derive(Debug, strum::IntoStaticStr)]
+#[strum(serialize_all = "kebab-case", prefix = "ssh.")]
 #[allow(missing_docs, reason = "the messages say it")]
 pub enum ErrorKind {
     Config(String),
@@ -243,6 +244,13 @@ impl Error for SshError {
 }
 
 impl Explain for SshError {
+    fn kind(&self) -> &'static str {
+        match &self.kind {
+            ErrorKind::JumpHost(source) => source.kind(),
+            kind => kind.into(),
+        }
+    }
+
     fn hint(&self) -> Option<String> {
         let port = self.peer.port;
         let hint = match &self.kind {

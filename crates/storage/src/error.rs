@@ -4,7 +4,8 @@ use common::error::{ExitStatus, Explain};
 use common::storage::InvalidEndpoint;
 use std::io;
 
-#[derive(Debug, thiserror::Error)]
+#[derive(Debug, thiserror::Error, strum::IntoStaticStr)]
+#[strum(serialize_all = "kebab-case", prefix = "storage.")]
 pub enum StorageError {
     #[error("cannot read {what}")]
     Unreadable { what: String, source: io::Error },
@@ -70,6 +71,10 @@ impl StorageError {
 }
 
 impl Explain for StorageError {
+    fn kind(&self) -> &'static str {
+        self.into()
+    }
+
     fn exit(&self) -> ExitStatus {
         if matches!(self, Self::NoRecipient(_)) { ExitStatus::Usage } else { ExitStatus::Failed }
     }

@@ -9,7 +9,7 @@ use common::shell::quote;
 use etcd::rights::Mode;
 use etcd_ha::clients::{any, kubeadm, patroni};
 use hosts::fleet::{TaskError, read_client_password};
-use model::inventory::{ClientKind, DeclaredClient, Inventory, scalar};
+use model::inventory::{ClientKind, ClientSpec, DeclaredClient, Inventory, scalar};
 use operations::files::ca_without_client_certificate;
 use pki::ClientName;
 use zeroize::Zeroizing;
@@ -74,7 +74,7 @@ pub(super) fn require_declared_rights(
 /// The error for a grant by `connect` that the next deploy would take back.
 pub(super) fn refuse_other_rights(client: &DeclaredClient) -> Error {
     usage(
-        format!("the rights of `{}` are in the inventory: {}", client.user, client.summarize()),
+        format!("the rights of `{}` are in the inventory: {}", client.user, ClientSpec::of(client)),
         format!("change `clients.{}`, and deploy", client.name),
     )
 }

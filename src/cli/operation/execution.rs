@@ -46,6 +46,28 @@ pub(crate) struct Conclusion {
     pub notes: Vec<String>,
 }
 
+impl Conclusion {
+    /// Returns the name of the error that has decided the exit status, or `None` after a success.
+    pub fn find_kind(&self, ended: Option<&Ended>) -> Option<&'static str> {
+        if self.exit == ExitStatus::Done {
+            return None;
+        }
+        let mut errors: Vec<&dyn Explain> = Vec::new();
+        match ended {
+            Some((Ok(outcome), _)) => {
+                errors.extend(outcome.run.failures.iter().map(|failure| failure as &dyn Explain));
+                if let Some(shortfall) = outcome.passes.last().and_then(|planned| planned.pass.shortfall.as_ref()) {
+                    errors.push(shortfall);
+                }
+            }
+            Some((Err(error), _)) => errors.push(error),
+            None => {}
+        }
+        let deciding_error = errors.into_iter().find(|error| error.exit() == self.exit);
+        Some(deciding_error.map_or(self.exit.kind(), Explain::kind))
+    }
+}
+
 impl User for Dialogue<'_> {
     fn reviews(&self) -> bool {
         self.execution.options.confirmation.is_wanted()
@@ -161,21 +183,8 @@ impl Execution<'_> {
                 self.reporter.emit(event);
             }
         }
-        let health = finished.health.as_ref().map(|health| {
-            let outsiders = health.unknown_hosts().iter().filter(|host| host.serves).count();
-            (health.healthy() + outsiders, health.members.len() + outsiders)
-        });
-        // A playbook can run on hosts that have no members.
-        let health = health.filter(|(healthy, _)| *healthy > 0 || !run.founded);
-        let unhealthy = finished.health.as_ref().filter(|health| health.verdict != Verdict::Healthy);
-        let problem = unhealthy.and_then(|health| health.problems.last());
-        let mut message = match outcome.copy {
-            Some(_) => format!("{cluster}: changes are pending; nothing was changed"),
-            None => message(run, self.options, outcome.dry, exit, cluster, health, problem),
-        };
-        if !finished.uncompared.is_empty() {
-            message += &format!("; the data of {} could not be compared", finished.uncompared.join(", "));
-        }
+        let health = count_healthy_members(outcome, finished);
+        let mut message = self.describe_result(outcome, finished, exit);
         notes.extend(finished.moved_backups.iter().cloned());
         if exit == ExitStatus::Done && !outcome.dry {
             if run.founded && health.is_some() {
@@ -236,6 +245,21 @@ impl Execution<'_> {
         Conclusion { exit, message, notes }
     }
 
+    fn describe_result(&self, outcome: &Outcome, finished: &Finished, exit: ExitStatus) -> String {
+        let (run, cluster) = (&outcome.run, &self.request.inventory.cluster);
+        let health = count_healthy_members(outcome, finished);
+        let unhealthy = finished.health.as_ref().filter(|health| health.verdict != Verdict::Healthy);
+        let problem = unhealthy.and_then(|health| health.problems.last());
+        let mut message = match outcome.copy {
+            Some(_) => format!("{cluster}: changes are pending; nothing was changed"),
+            None => message(run, self.options, outcome.dry, exit, cluster, health, problem),
+        };
+        if !finished.uncompared.is_empty() {
+            message += &format!("; the data of {} could not be compared", finished.uncompared.join(", "));
+        }
+        message
+    }
+
     /// Whether etcd keeps this machine out only because the run has gone on without its password. The user was told that at the start.
     fn is_denied_for_missing_password(&self, health: &ClusterHealth) -> bool {
         let Request { intent, inventory, .. } = self.request;
@@ -292,4 +316,14 @@ impl Execution<'_> {
         let _quiet = self.reporter.hold();
         Ok(self.context.output.show(&plan_text::all_passes(outcome, self.context.stdout_style(), full))?)
     }
+}
+
+/// Returns how many members are healthy, and how many there are.
+fn count_healthy_members(outcome: &Outcome, finished: &Finished) -> Option<(usize, usize)> {
+    let health = finished.health.as_ref().map(|health| {
+        let outsiders = health.unknown_hosts().iter().filter(|host| host.serves).count();
+        (health.healthy() + outsiders, health.members.len() + outsiders)
+    });
+    // A playbook can run on hosts that have no members.
+    health.filter(|(healthy, _)| *healthy > 0 || !outcome.run.founded)
 }

@@ -92,7 +92,7 @@ impl Catalog<'_> {
 
     /// Asks a host in which folders it has backups. `None` if the host cannot be reached or, with a warning, if the search fails.
     pub(super) async fn ask_for_folders(&self, host: &Host) -> Option<Vec<Place>> {
-        let connection = self.connections.get(host).await.ok()?;
+        let connection = self.facts_cache.at(host).connection().await.ok()?;
         let script = search_script(self.inventory, host);
         match connection.run(Script::read_only("find folders with backups", &script)).await {
             Ok(answer) => {

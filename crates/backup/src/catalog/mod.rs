@@ -19,7 +19,7 @@ pub use relocate::move_backups_of_former_member;
 pub use stored::{Listing, ListingFailure, Stored};
 
 use crate::workspace::Workspace;
-use hosts::fleet::{Connections, FactsCache, Fleet};
+use hosts::fleet::{FactsCache, Fleet};
 use model::inventory::{Inventory, Place};
 use store::Store;
 
@@ -27,7 +27,6 @@ use store::Store;
 #[derive(Clone, Copy)]
 pub struct Catalog<'a> {
     pub(crate) inventory: &'a Inventory,
-    connections: &'a Connections,
     facts_cache: &'a FactsCache,
     /// Connects to backup servers, which are not among the inventory's hosts.
     connector: &'a ssh::Connector,
@@ -41,7 +40,6 @@ impl<'a> Catalog<'a> {
     pub fn new(fleet: &'a Fleet, workspace: &'a Workspace<'a>) -> Self {
         Self {
             inventory: &fleet.inventory,
-            connections: &fleet.connections,
             facts_cache: &fleet.facts_cache,
             connector: &fleet.options.connector,
             workspace,
@@ -57,6 +55,6 @@ impl<'a> Catalog<'a> {
     /// Whether `place` is a folder on a member's host to which this run has no connection.
     pub(crate) fn is_on_unreachable_host(&self, place: &Place) -> bool {
         let Place::Member { host, .. } = place else { return false };
-        self.inventory.host(host).is_none_or(|host| self.connections.find_open_connection(host).is_none())
+        self.inventory.host(host).is_none_or(|host| self.facts_cache.at(host).find_open_connection().is_none())
     }
 }

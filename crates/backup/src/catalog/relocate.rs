@@ -134,7 +134,8 @@ async fn expect_backups(catalog: &Catalog<'_>, host: &Host, marks: &str) -> Resu
         marks: &marks,
     };
     let text = script.text();
-    let answer = catalog.connections.get(host).await?.run(Script::new("prepare for moved backups", &text)).await?;
+    let answer =
+        catalog.facts_cache.at(host).connection().await?.run(Script::new("prepare for moved backups", &text)).await?;
     // The number is negative if the reserve is not free.
     let kib: u64 = String::from_utf8_lossy(&answer).trim().parse().unwrap_or_default();
     Ok(kib.saturating_mul(1024))

@@ -63,12 +63,12 @@ impl<'a> Store<'a> {
         if let Some(access) = &*self.access.borrow() {
             return Ok(access.clone());
         }
-        let Catalog { inventory, connections, connector, .. } = self.catalog;
+        let Catalog { inventory, facts_cache, connector, .. } = self.catalog;
         let access = match self.place.clone() {
             Place::Folder(path) => Access::Folder(SnapshotStore::new(path)),
             Place::Member { host, folder } => {
                 let found = inventory.hosts.iter().find(|other| other.name == host);
-                Access::Shell(connections.get(found.ok_or(TaskError::Unobserved { host })?).await?, folder)
+                Access::Shell(facts_cache.at(found.ok_or(TaskError::Unobserved { host })?).connection().await?, folder)
             }
             Place::Ssh { target, folder } => {
                 // A connection uses nothing else of a host.

@@ -221,7 +221,7 @@ async fn read_log(
     if !identities.clusters_of_hosts.contains(&head.cluster) {
         return Ok(None);
     }
-    let Some(log) = read_wal_in_folder(&fleet.connections, host, &file.path).await? else { return Ok(None) };
+    let Some(log) = read_wal_in_folder(fleet.at(host), &file.path).await? else { return Ok(None) };
     Ok(Some(UnusedLog {
         host: host.name.clone(),
         folder: file.path.clone(),

@@ -13,7 +13,7 @@ use common::error::line;
 use diagnosis::refusal::RestoreObstacle;
 use etcd::snapshot::Auth;
 use etcd::snapshot::manifest::{Manifest, Proof};
-use hosts::fleet::{Connections, FactsCache, Fleet, MemberClients, MemberCredentials, TaskError};
+use hosts::fleet::{Fleet, HostHandle, MemberClients, MemberCredentials, TaskError};
 use model::cluster::bootstrap::Found;
 use model::cluster::health::MemberHealth;
 use model::desired::addresses::{has_place_of, peer_url};
@@ -118,8 +118,7 @@ pub async fn search_for_newer_backup(
     host: &Host,
     revision_with_log: Option<i64>,
 ) -> Result<NewerBackupSearch, TaskError> {
-    let Fleet { connections, facts_cache, clients, .. } = fleet;
-    let facts = facts_cache.get_or_observe(host).await?;
+    let facts = fleet.facts(host).await?;
     // The revisions of different clusters cannot be compared.
     let Some(cluster_id) = Found::on(host, &facts).cluster() else { return Ok(NewerBackupSearch::default()) };
     let places = catalog.add_member_folders(catalog.places.searched_with_snapshots(), Unreachable::Report).await;
@@ -129,7 +128,7 @@ pub async fn search_for_newer_backup(
         Some(member_revision) => {
             find_highest_revision(backups).and_then(|newest| newest.describe_if_ahead_of(host, member_revision))
         }
-        None => describe_backup_newer_than_database(connections, facts_cache, clients, host, backups).await,
+        None => describe_backup_newer_than_database(&fleet.clients, fleet.at(host), backups).await,
     };
     let unreadable_places = failures.iter().map(|(_place, error)| line(error)).collect();
     Ok(NewerBackupSearch { newer_backup, unreadable_places })
@@ -138,17 +137,15 @@ pub async fn search_for_newer_backup(
 /// Returns a warning if one of `backups` has a higher revision than the database file on `host`, without its write-ahead log.
 /// `None` if no backup has, or the database cannot be read.
 async fn describe_backup_newer_than_database(
-    connections: &Connections,
-    facts_cache: &FactsCache,
     clients: &MemberClients,
-    host: &Host,
+    host: HostHandle<'_>,
     mut backups: Vec<Stored>,
 ) -> Option<String> {
     // A backup that includes this member's own log would look newer, although the member has all of its writes.
-    backups.retain(|backup| backup.manifest.as_ref().is_some_and(|manifest| !may_include_log_of(manifest, host)));
+    backups.retain(|backup| backup.manifest.as_ref().is_some_and(|manifest| !may_include_log_of(manifest, &host)));
     let newest = find_highest_revision(backups)?;
-    let database_revision = read_member_revision(connections, facts_cache, clients, host).await?;
-    newest.describe_if_ahead_of(host, database_revision)
+    let database_revision = read_member_revision(clients, host).await?;
+    newest.describe_if_ahead_of(&host, database_revision)
 }
 
 /// Whether the backup has a manifest with this cluster ID, and is not marked as damaged.

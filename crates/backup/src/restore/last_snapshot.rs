@@ -68,18 +68,18 @@ pub async fn complete_last_snapshot(
     own_snapshot: Option<PathBuf>,
 ) -> Result<Option<PathBuf>, TaskError> {
     let Some(replaced) = ReplacedData::find(fleet, restore).await else { return Ok(None) };
-    let connections = &fleet.connections;
     let (log, files) =
-        find_newest_data_put_aside(&fleet.inventory, connections, &replaced.folder, &replaced.releases_by_host).await?;
+        find_newest_data_put_aside(&fleet.inventory, &fleet.facts_cache, &replaced.folder, &replaced.releases_by_host)
+            .await?;
     let store = SnapshotStore::new(folder.to_owned());
-    let stored = on_disk(files.host, move || store.list()).await?;
+    let stored = on_disk(&files.host, move || store.list()).await?;
     if let Some(complete) = stored.iter().find(|manifest| manifest.has_all_writes_of(replaced.cluster, &log)) {
         return Ok(Some(folder.join(&complete.file)));
     }
     let earlier = stored.into_iter().find(|manifest| Some(folder.join(&manifest.file)) == own_snapshot);
 
-    let salvaged = salvage_member_files(connections, workspace, &files, &log).await;
-    let deleted = delete_working_copy(connections, &files).await;
+    let salvaged = salvage_member_files(workspace, &files, &log).await;
+    let deleted = delete_working_copy(&files).await;
     let snapshot = salvaged?;
     deleted?;
     if let Some(doubt) = &snapshot.warning {
@@ -87,9 +87,9 @@ pub async fn complete_last_snapshot(
     }
     let release = replaced.releases_by_host.get(&files.host.name).and_then(|release| release.parse().ok());
     let version = release.or(snapshot.keys.version.clone()).unwrap_or(fleet.inventory.version.clone());
-    let mut manifest = describe_snapshot(fleet, &snapshot, files.host, replaced.cluster, version).await;
+    let mut manifest = describe_snapshot(fleet, &snapshot, &files.host, replaced.cluster, version).await;
     manifest.applied = Some(log.end.last().index);
-    save_in_place_of(fleet, files.host, folder, &snapshot, manifest, earlier).await.map(Some)
+    save_in_place_of(fleet, &files.host, folder, &snapshot, manifest, earlier).await.map(Some)
 }
 
 async fn describe_snapshot(

@@ -104,14 +104,13 @@ impl OwnWritesCheck<'_> {
     /// lacks. A quick check gives up if either database is large.
     async fn compare_databases(&self, logs: &LogComparison) -> Result<OwnWrites, TaskError> {
         let Suspect { host, other, .. } = self.suspect;
-        let suspect_size =
-            read_database_size(&self.suspect_fleet.connections, &self.suspect_fleet.facts_cache, host).await?;
+        let suspect_size = read_database_size(self.suspect_fleet.at(host)).await?;
         // The suspect has no database file.
         if suspect_size == 0 {
             return Ok(OwnWrites::None);
         }
         if self.effort == Effort::Quick {
-            let other_size = read_database_size(&self.fleet.connections, &self.fleet.facts_cache, other).await?;
+            let other_size = read_database_size(self.fleet.at(other)).await?;
             if suspect_size.max(other_size) > QUICK_SIZE {
                 return Ok(OwnWrites::NotCompared);
             }
@@ -151,7 +150,7 @@ impl OwnWritesCheck<'_> {
 
     /// Reads the newest file of the write-ahead log on `host`. `None` if there is none, or it cannot be read.
     async fn read_log_or_warn(&self, fleet: &Fleet, host: &Host) -> Option<Wal> {
-        match read_member_wal(&fleet.connections, &fleet.facts_cache, host).await {
+        match read_member_wal(fleet.at(host)).await {
             Ok(log) => log,
             Err(error) => {
                 let message = format!("the write-ahead log of {} was not compared: {}", host.name, line(&error));

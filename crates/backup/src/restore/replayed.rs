@@ -8,7 +8,7 @@ use crate::workspace::Workspace;
 use common::boxed;
 use etcd::identity::ClusterId;
 use etcd::snapshot::{StoredCluster, StoredRevisions};
-use hosts::fleet::{Connections, Fleet, TaskError, read_cluster_and_revisions_from_file};
+use hosts::fleet::{Fleet, TaskError, read_cluster_and_revisions_from_file};
 use model::cluster::transfer::OwnCopy;
 use model::host::RestoreRecord;
 use model::inventory::Host;
@@ -57,13 +57,12 @@ pub struct ReplayedCopy {
 
 /// Reads the member list and the revisions from a few pages of the working copy. `None` if those pages are damaged or too large.
 pub(super) async fn describe_replayed_copy(
-    connections: &Connections,
     files: &MemberFiles<'_>,
     replay: &Replay,
 ) -> Result<Option<ReplayedCopy>, TaskError> {
     let host = files.host;
     let path = files.replayed_database();
-    let connection = connections.get(host).await?;
+    let connection = host.connection().await?;
     let Some((cluster, revisions)) = read_cluster_and_revisions_from_file(&connection, &path).await? else {
         return Ok(None);
     };
@@ -95,9 +94,9 @@ pub async fn save_source_of_restore<'a>(
     record: &'a RestoreRecord,
 ) -> Result<Opened, TaskError> {
     let folder = format!("{}/source", record.folder());
-    let mut files = MemberFiles::put_aside(&folder, host, &record.version.to_string());
+    let mut files = MemberFiles::put_aside(&folder, fleet.at(host), &record.version.to_string());
     files.is_stored_plain = fleet.inventory.backup.recipients.is_empty();
-    let mut snapshot = download_database_file(&fleet.connections, workspace, &files).await?;
+    let mut snapshot = download_database_file(workspace, &files).await?;
     let mut manifest = make_unconfirmed_manifest(fleet, workspace.notifier, &snapshot, host).await?;
     // The host's own files are those of the restored cluster by now.
     manifest.cluster_id = record.former.cluster_id.map(|id| ClusterId(id).to_string()).unwrap_or_default();

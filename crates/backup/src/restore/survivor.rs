@@ -15,7 +15,7 @@ use diagnosis::refusal::RestoreObstacle;
 use etcd::wal::Wal;
 use futures::future::join_all;
 use hosts::fleet::{
-    Connections, FactsCache, Fleet, TaskError, check_backup_identity, has_usable_database, is_log_cut, read_member_wal,
+    FactsCache, Fleet, TaskError, check_backup_identity, has_usable_database, is_log_cut, read_member_wal,
     read_wal_in_folder,
 };
 use model::cluster::transfer::Download;
@@ -45,18 +45,18 @@ pub async fn salvage_survivor(
     download: Download,
 ) -> Result<RestoreSource, TaskError> {
     let facts = fleet.facts(host).await?;
-    let mut files = MemberFiles::current(host, &facts);
+    let mut files = MemberFiles::current(fleet.at(host), &facts);
     files.is_stored_plain = fleet.inventory.backup.recipients.is_empty();
     files.counts_keys = download == Download::AfterOpening;
-    let replay = replay_current_log(&fleet.connections, workspace, &files, &facts).await;
+    let replay = replay_current_log(workspace, &files, &facts).await;
     if download == Download::AfterOpening
         && let Ok(replay) = &replay
-        && let Some(copy) = describe_replayed_copy(&fleet.connections, &files, replay).await?
+        && let Some(copy) = describe_replayed_copy(&files, replay).await?
     {
         return Ok(RestoreSource::OnHost(Box::new(copy)));
     }
     let downloaded = match replay {
-        Ok(replay) => download_replayed_copy(&fleet.connections, workspace, &files, &replay).await,
+        Ok(replay) => download_replayed_copy(workspace, &files, &replay).await,
         Err(log_error) => Err(log_error),
     };
     let mut snapshot = match downloaded {
@@ -134,7 +134,7 @@ async fn fall_back_to_database(
     let mut database =
         fetch_database(fleet, workspace, host).await.map_err(|error| explain_unusable_survivor(log_error, &error))?;
     // An unreadable log proves no loss, so it only leads to the warning at the end.
-    let log = read_member_wal(&fleet.connections, &fleet.facts_cache, host).await.ok().flatten();
+    let log = read_member_wal(fleet.at(host)).await.ok().flatten();
     // The rest of a cut log looks intact, but tells nothing of the last writes.
     let log = log.filter(|log| !is_log_cut(log, facts));
     // A member that serves has applied all that it knows to be committed.
@@ -186,28 +186,28 @@ fn note_unapplied_log(
 /// The data is damaged, or cannot be copied.
 pub async fn salvage_data_before_restore(
     inventory: &Inventory,
-    connections: &Connections,
+    facts_cache: &FactsCache,
     workspace: &Workspace<'_>,
     restore: &RestoreRecord,
     releases_by_host: &BTreeMap<String, String>,
 ) -> Result<Opened, TaskError> {
     let folder = format!("{}/old", restore.folder());
-    let (log, files) = find_newest_data_put_aside(inventory, connections, &folder, releases_by_host).await?;
-    salvage_member_files(connections, workspace, &files, &log).await
+    let (log, files) = find_newest_data_put_aside(inventory, facts_cache, &folder, releases_by_host).await?;
+    salvage_member_files(workspace, &files, &log).await
 }
 
 /// Returns the files in `folder` of the host whose log there ends last, and that log.
 pub(super) async fn find_newest_data_put_aside<'a>(
     inventory: &'a Inventory,
-    connections: &Connections,
+    facts_cache: &'a FactsCache,
     folder: &str,
     releases_by_host: &BTreeMap<String, String>,
 ) -> Result<(Wal, MemberFiles<'a>), TaskError> {
     let mut candidates = Vec::new();
     for host in &inventory.hosts {
         let Some(release) = releases_by_host.get(&host.name) else { continue };
-        let files = MemberFiles::put_aside(folder, host, release);
-        if let Some(log) = read_wal_in_folder(connections, host, &files.wal).await? {
+        let files = MemberFiles::put_aside(folder, facts_cache.at(host), release);
+        if let Some(log) = read_wal_in_folder(files.host, &files.wal).await? {
             candidates.push((log, files));
         }
     }
@@ -217,23 +217,22 @@ pub(super) async fn find_newest_data_put_aside<'a>(
 
 /// Makes a snapshot from a member's database and write-ahead log. `log` describes the log in `files`.
 pub(super) async fn salvage_member_files(
-    connections: &Connections,
     workspace: &Workspace<'_>,
     files: &MemberFiles<'_>,
     log: &Wal,
 ) -> Result<Opened, TaskError> {
-    let log_error = match apply_log_to_copy(connections, workspace, files).await {
+    let log_error = match apply_log_to_copy(workspace, files).await {
         Ok(snapshot) => return Ok(with_working_copy(snapshot, files)),
         Err(error) => error,
     };
     // The log could not be applied. The database alone will do, unless it is unreadable or known to lack writes.
-    let Ok(mut database) = download_database_file(connections, workspace, files).await else {
+    let Ok(mut database) = download_database_file(workspace, files).await else {
         return Err(log_error);
     };
     if has_writes_beyond(log, &database) {
         return Err(log_error);
     }
-    note_unapplied_log(workspace.notifier, &mut database, files.host, Some(log), &log_error);
+    note_unapplied_log(workspace.notifier, &mut database, &files.host, Some(log), &log_error);
     Ok(database)
 }
 
@@ -241,11 +240,7 @@ pub(super) async fn salvage_member_files(
 ///
 /// # Errors
 /// A host cannot be reached.
-pub async fn delete_working_copies(
-    hosts: &[Host],
-    connections: &Connections,
-    facts_cache: &FactsCache,
-) -> Result<(), TaskError> {
+pub async fn delete_working_copies(hosts: &[Host], facts_cache: &FactsCache) -> Result<(), TaskError> {
     let deletions = hosts.iter().map(async |host| {
         let facts = facts_cache.get_or_observe(host).await?;
         // The deletion runs as the owner of the data. A host that was never set up lacks the etcd user, and has no copy.
@@ -253,7 +248,7 @@ pub async fn delete_working_copies(
         if !owner_exists {
             return Ok(());
         }
-        delete_working_copy(connections, &MemberFiles::current(host, &facts)).await
+        delete_working_copy(&MemberFiles::current(facts_cache.at(host), &facts)).await
     });
     join_all(deletions).await.into_iter().collect()
 }

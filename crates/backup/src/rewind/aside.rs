@@ -6,11 +6,11 @@ use common::shell::quote;
 use data_encoding::BASE64;
 use etcd::identity::{ClusterId, read_wal_head};
 use futures::future::join_all;
-use hosts::fleet::{Connections, FactsCache, TaskError};
+use hosts::fleet::{FactsCache, HostHandle, TaskError};
 use hosts::host::Script;
 use model::cluster::restore::LastRestore;
 use model::host::RESTORE_DATA;
-use model::inventory::{Host, Inventory};
+use model::inventory::Inventory;
 use std::sync::Arc;
 
 /// The logs of so many earlier clusters are searched, unless the user names one.
@@ -25,21 +25,15 @@ pub(super) struct EarlierLog<'a> {
 /// Finds the write-ahead logs that restores have put aside, on the hosts that answer. Each host's newest comes first.
 pub(super) async fn find_earlier_logs<'a>(
     inventory: &'a Inventory,
-    connections: &Connections,
-    facts_cache: &FactsCache,
+    facts_cache: &'a FactsCache,
 ) -> Vec<EarlierLog<'a>> {
-    let answers =
-        join_all(inventory.hosts.iter().map(|host| find_earlier_logs_on(connections, facts_cache, host))).await;
+    let answers = join_all(inventory.hosts.iter().map(|host| find_earlier_logs_on(facts_cache.at(host)))).await;
     answers.into_iter().filter_map(Result::ok).flatten().collect()
 }
 
 /// Finds the write-ahead logs that restores have put aside on one host, the newest first.
-pub(super) async fn find_earlier_logs_on<'a>(
-    connections: &Connections,
-    facts_cache: &FactsCache,
-    host: &'a Host,
-) -> Result<Vec<EarlierLog<'a>>, TaskError> {
-    if !facts_cache.get_or_observe(host).await?.has_restore_files() {
+pub(super) async fn find_earlier_logs_on(host: HostHandle<'_>) -> Result<Vec<EarlierLog<'_>>, TaskError> {
+    if !host.facts().await?.has_restore_files() {
         return Ok(Vec::new());
     }
     let (searched_folder, log_subfolder) = match &host.paths.wal {
@@ -48,15 +42,15 @@ pub(super) async fn find_earlier_logs_on<'a>(
     };
     // The shell function `put_aside` lists the logs in the folders whose names begin with `RESTORE_DATA`.
     let call = format!("put_aside {searched_folder} {RESTORE_DATA} {log_subfolder}");
-    let text = LogPlace::of(host).build_script(facts_cache, &call).await?;
+    let text = LogPlace::of(host).build_script(&call).await?;
     // The output has the first bytes of each log, which may contain values.
     let script = Script::read_only("find the logs from before restores", &text).printing_secrets();
-    let answer = connections.get(host).await?.run(script).await?;
+    let answer = host.connection().await?.run(script).await?;
     Ok(String::from_utf8_lossy(&answer).lines().filter_map(|line| parse_earlier_log(host, line)).collect())
 }
 
 /// Parses a line with the folder of a restore and, in Base64, the first bytes of the log in it, which name its cluster.
-fn parse_earlier_log<'a>(host: &'a Host, line: &str) -> Option<EarlierLog<'a>> {
+fn parse_earlier_log<'a>(host: HostHandle<'a>, line: &str) -> Option<EarlierLog<'a>> {
     let (folder, encoded_head) = line.split_once(' ')?;
     // The name goes into later paths, so only a hexadecimal ID may follow the prefix.
     u64::from_str_radix(folder.strip_prefix(RESTORE_DATA)?, 16).ok()?;
@@ -65,13 +59,9 @@ fn parse_earlier_log<'a>(host: &'a Host, line: &str) -> Option<EarlierLog<'a>> {
 }
 
 /// Finds the last few IDs that the cluster had before restores, the newest first.
-pub(super) async fn find_earlier_clusters(
-    inventory: &Inventory,
-    connections: &Connections,
-    facts_cache: &FactsCache,
-) -> Vec<ClusterId> {
+pub(super) async fn find_earlier_clusters(inventory: &Inventory, facts_cache: &FactsCache) -> Vec<ClusterId> {
     let mut ids = Vec::new();
-    for log in find_earlier_logs(inventory, connections, facts_cache).await {
+    for log in find_earlier_logs(inventory, facts_cache).await {
         if !ids.contains(&log.cluster) {
             ids.push(log.cluster);
         }

@@ -8,10 +8,9 @@ use common::shell::quote;
 use data_encoding::BASE64;
 use etcd::snapshot::NewSnapshot;
 use etcd::wal::{FileEnd, Log, LogEntry, Scanner, last_entries};
-use hosts::fleet::{Connections, FactsCache, TaskError};
+use hosts::fleet::{HostHandle, TaskError};
 use hosts::host::{Script, Stream};
 use model::host::HostLayout;
-use model::inventory::Host;
 use ssh::Said;
 use std::cell::Cell;
 use std::fs::File;
@@ -26,21 +25,21 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 const MAX_SKEW: u64 = 5;
 
 /// A log on a host.
-#[derive(Debug, Clone)]
+#[derive(Clone)]
 pub(crate) struct LogPlace<'a> {
-    pub host: &'a Host,
+    pub host: HostHandle<'a>,
     /// The folder of the restore that has put it aside.
     pub aside: Option<String>,
 }
 
 impl<'a> LogPlace<'a> {
-    pub fn of(host: &'a Host) -> Self {
+    pub fn of(host: HostHandle<'a>) -> Self {
         Self { host, aside: None }
     }
 
     /// The folder with the files, and the file with the time marks.
     fn paths(&self) -> (String, String) {
-        let (layout, paths) = (HostLayout::of(self.host), &self.host.paths);
+        let (layout, paths) = (HostLayout::of(&self.host), &self.host.paths);
         let Some(aside) = &self.aside else { return (layout.wal.clone(), layout.marks_file()) };
         let data = format!("{}/{aside}/old", paths.data);
         (
@@ -80,45 +79,29 @@ pub(super) struct Download {
 
 impl LogPlace<'_> {
     /// Builds the script that calls a function of `download.sh` for this log, as the user who owns the member's data.
-    pub(super) async fn build_script(&self, facts_cache: &FactsCache, call: &str) -> Result<String, TaskError> {
+    pub(super) async fn build_script(&self, call: &str) -> Result<String, TaskError> {
         let (wal_folder, marks_file) = self.paths();
-        let user = facts_cache.get_or_observe(self.host).await?.data_user(self.host);
+        let user = self.host.facts().await?.data_user(&self.host);
         Ok(DownloadLogScript { account: &user, wal: &wal_folder, marks: &marks_file }.text() + call + "\n")
     }
 
     /// Calls a function of `download.sh` on the host, and returns its output. `purpose` names the step in errors.
-    async fn run_function(
-        &self,
-        connections: &Connections,
-        facts_cache: &FactsCache,
-        purpose: &str,
-        call: &str,
-    ) -> Result<String, TaskError> {
-        let text = self.build_script(facts_cache, call).await?;
-        let answer = connections.get(self.host).await?.run(Script::read_only(purpose, &text)).await?;
+    async fn run_function(&self, purpose: &str, call: &str) -> Result<String, TaskError> {
+        let text = self.build_script(call).await?;
+        let answer = self.host.connection().await?.run(Script::read_only(purpose, &text)).await?;
         Ok(String::from_utf8_lossy(&answer).into_owned())
     }
 
     /// Lists the files of this log, the oldest first.
-    pub(super) async fn list_files(
-        &self,
-        connections: &Connections,
-        facts_cache: &FactsCache,
-    ) -> Result<Vec<WalFile>, TaskError> {
-        let answer = self.run_function(connections, facts_cache, "list the WAL files", "list").await?;
+    pub(super) async fn list_files(&self) -> Result<Vec<WalFile>, TaskError> {
+        let answer = self.run_function("list the WAL files", "list").await?;
         Ok(answer.lines().filter_map(WalFile::read).collect())
     }
 
     /// Reads the host's time marks, which say how far its log had come at each time. Warns of a large clock skew.
-    pub async fn read_marks(
-        &self,
-        connections: &Connections,
-        facts_cache: &FactsCache,
-        notifier: Notifier<'_>,
-    ) -> Result<Vec<Mark>, TaskError> {
-        let seconds_ahead =
-            facts_cache.get_or_observe(self.host).await?.system.clock_skew.unwrap_or_default().trunc() as i64;
-        let text = self.run_function(connections, facts_cache, "read the time marks", "marks").await?;
+    pub async fn read_marks(&self, notifier: Notifier<'_>) -> Result<Vec<Mark>, TaskError> {
+        let seconds_ahead = self.host.facts().await?.system.clock_skew.unwrap_or_default().trunc() as i64;
+        let text = self.run_function("read the time marks", "marks").await?;
         // Only a slow clock is corrected. Moving marks to earlier times could let a rewind include writes after the wanted time.
         let skew_to_correct = seconds_ahead.min(0);
         let marks = Mark::read_all(&text, skew_to_correct);
@@ -135,14 +118,12 @@ impl LogPlace<'_> {
     /// Reads only the first entries of a WAL file. `None` if it has no intact entry.
     pub(super) async fn read_first_entries(
         &self,
-        connections: &Connections,
-        facts_cache: &FactsCache,
         folder: &StateFolder,
         file: &WalFile,
     ) -> Result<Option<Log>, TaskError> {
-        let text = self.build_script(facts_cache, &format!("beginning {}", quote(&file.name))).await?;
+        let text = self.build_script(&format!("beginning {}", quote(&file.name))).await?;
         let script = Script::read_only("read the oldest WAL file", &text).printing_secrets();
-        let answer = connections.get(self.host).await?.run(script).await?;
+        let answer = self.host.connection().await?.run(script).await?;
         // A garbled answer counts as a file without entries.
         let bytes = BASE64.decode(answer.trim_ascii()).unwrap_or_default();
         let copy = folder.create_temporary()?;
@@ -156,8 +137,6 @@ impl LogPlace<'_> {
     /// log into several parts.
     pub(super) async fn download_files(
         &self,
-        connections: &Connections,
-        facts_cache: &FactsCache,
         workspace: &Workspace<'_>,
         files: &[WalFile],
     ) -> Result<Download, TaskError> {
@@ -169,7 +148,7 @@ impl LogPlace<'_> {
         let downloading = async {
             for (position, file) in files.iter().enumerate() {
                 let is_newest = position + 1 == files.len();
-                let problem = match self.stream_file(connections, facts_cache, file, &mut scanner, &received).await? {
+                let problem = match self.stream_file(file, &mut scanner, &received).await? {
                     Some(FileEnd::Complete) => continue,
                     // The member may be writing its last record right now.
                     Some(FileEnd::Torn(_)) if is_newest => continue,
@@ -190,14 +169,12 @@ impl LogPlace<'_> {
     /// Returns whether the file's end is complete, torn or damaged. `None` if the transfer broke off before that was known.
     async fn stream_file(
         &self,
-        connections: &Connections,
-        facts_cache: &FactsCache,
         file: &WalFile,
         scanner: &mut Scanner,
         received: &Cell<u64>,
     ) -> Result<Option<FileEnd>, TaskError> {
-        let script = self.build_script(facts_cache, &format!("send {}", quote(&file.name))).await?;
-        let mut stream = connections.get(self.host).await?.stream_secrets("send a WAL file", &script).await?;
+        let script = self.build_script(&format!("send {}", quote(&file.name))).await?;
+        let mut stream = self.host.connection().await?.stream_secrets("send a WAL file", &script).await?;
         // The file may have grown since it was listed, but a host must not send without end.
         let byte_limit = received.get() + file.size + MAX_FILE_GROWTH;
         while received.get() < byte_limit {
@@ -240,17 +217,12 @@ pub(super) fn create_scanner(copy: &NewSnapshot) -> Result<Scanner, TaskError> {
 }
 
 /// Reads the entries in about the last `size` bytes of a running member's write-ahead log.
-pub(crate) async fn read_log_tail(
-    connections: &Connections,
-    facts_cache: &FactsCache,
-    host: &Host,
-    size: usize,
-) -> Result<Vec<LogEntry>, TaskError> {
+pub(crate) async fn read_log_tail(host: HostHandle<'_>, size: usize) -> Result<Vec<LogEntry>, TaskError> {
     /// etcd pads its records to a multiple of so many bytes, and the tail has to keep that alignment.
     const RECORD_ALIGNMENT: usize = 8;
     let call = format!("last_bytes {}", size.next_multiple_of(RECORD_ALIGNMENT));
-    let script = LogPlace::of(host).build_script(facts_cache, &call).await?;
-    let mut stream = connections.get(host).await?.stream_secrets("send the end of the log", &script).await?;
+    let script = LogPlace::of(host).build_script(&call).await?;
+    let mut stream = host.connection().await?.stream_secrets("send the end of the log", &script).await?;
     let mut bytes = Vec::new();
     while bytes.len() <= size {
         // The end of the output, a stall and an error message all end the reading. What has arrived is still used.
@@ -267,22 +239,20 @@ pub(crate) async fn read_log_tail(
 /// The files cannot be downloaded.
 #[boxed(?Send)]
 pub async fn download_log_since(
-    connections: &Connections,
-    facts_cache: &FactsCache,
     workspace: &Workspace<'_>,
-    host: &Host,
+    host: &HostHandle<'_>,
     index: u64,
     max_size: u64,
 ) -> Result<Option<Log>, TaskError> {
-    let place = LogPlace::of(host);
-    let all_files = place.list_files(connections, facts_cache).await?;
+    let place = LogPlace::of(*host);
+    let all_files = place.list_files().await?;
     // If the member has purged that entry already, all remaining files are read.
     let first_needed = all_files.iter().rposition(|file| file.first <= index).unwrap_or(0);
     let needed_files = &all_files[first_needed..];
     if sum_file_sizes(needed_files) > max_size {
         return Ok(None);
     }
-    let mut download = place.download_files(connections, facts_cache, workspace, needed_files).await?;
+    let mut download = place.download_files(workspace, needed_files).await?;
     if !download.damage.is_empty() {
         return Ok(None);
     }

@@ -40,8 +40,7 @@ impl Tail<'_> {
         };
         let files = self.unread_files.split_off(oldest);
         logs.workspace.folder.require_space("the log", sum_file_sizes(&files))?;
-        let mut download =
-            self.place.download_files(&logs.fleet.connections, &logs.fleet.facts_cache, logs.workspace, &files).await?;
+        let mut download = self.place.download_files(logs.workspace, &files).await?;
         // Gaps split a download into parts, and only the last part can join the entries that are here already.
         let Some(earlier) = download.logs.pop() else { return Ok(false) };
         self.note_deletions(&earlier, selection)?;
@@ -111,7 +110,7 @@ pub(crate) async fn replay_last_deletion(
     let Some(log_location) = logs.unread_hosts.pop_front() else { return Ok(None) };
     let max_index = before_time.map_or(u64::MAX, |time| find_last_entry_before(time, &logs.marks));
     let limits = BackupLimits { before_revision, max_index };
-    let unread_files = log_location.list_files(&fleet.connections, &fleet.facts_cache).await?;
+    let unread_files = log_location.list_files().await?;
     let mut tail = Tail { unread_files, place: log_location, log: Log::default(), deletions: Vec::new() };
 
     // The members' hashes will verify the replay. Meanwhile, the search for the backup downloads the log into `tail`.

@@ -15,7 +15,7 @@ use diagnosis::refusal::BackupObstacle;
 use etcd::identity::ClusterId;
 use etcd::wal::Log;
 use futures::future::join_all;
-use hosts::fleet::{Connections, FactsCache, Fleet, TaskError};
+use hosts::fleet::{FactsCache, Fleet, TaskError};
 use model::inventory::{Host, Inventory, Place};
 use semver::Version;
 use std::cmp::Reverse;
@@ -118,13 +118,12 @@ impl<'a> Logs<'a> {
         let saved_logs = list_saved_logs(&workspace.folder);
         let cluster_id = choose_cluster_id(search.cluster_id, &holders, &saved_logs);
         let hosts = select_hosts_of_cluster(holders, &cluster_id);
-        let log_locations =
-            locate_logs(&fleet.inventory, &fleet.connections, &fleet.facts_cache, &hosts, &cluster_id).await;
+        let log_locations = locate_logs(&fleet.inventory, &fleet.facts_cache, &hosts, &cluster_id).await;
         // The marks are read first, so that none is later than the present.
         let recorded_marks = if log_locations.is_empty() {
             read_saved_marks(&workspace.folder, &saved_logs, &cluster_id)
         } else {
-            read_marks_on_hosts(&fleet.connections, &fleet.facts_cache, notifier, &log_locations).await
+            read_marks_on_hosts(notifier, &log_locations).await
         };
         let mut present =
             Present::begin(&fleet.inventory, &fleet.facts_cache, &fleet.health_cache, cluster_id, &hosts).await;
@@ -187,7 +186,7 @@ impl<'a> Logs<'a> {
 
     async fn download_next(&mut self) -> Option<(&'a Host, Download)> {
         while let Some(place) = self.unread_hosts.pop_front() {
-            let download = match place.list_files(&self.fleet.connections, &self.fleet.facts_cache).await {
+            let download = match place.list_files().await {
                 Ok(files) if self.has_all_from(files.first().map_or(0, |oldest| oldest.first)) => continue,
                 Ok(files) => {
                     // As it arrives, encrypted, and saved. The history may fit nevertheless.
@@ -195,12 +194,12 @@ impl<'a> Logs<'a> {
                         self.note_fixable_error(&error);
                         continue;
                     }
-                    place.download_files(&self.fleet.connections, &self.fleet.facts_cache, self.workspace, &files).await
+                    place.download_files(self.workspace, &files).await
                 }
                 Err(error) => Err(error),
             };
             match download {
-                Ok(download) => return Some((place.host, download)),
+                Ok(download) => return Some((place.host.entry, download)),
                 Err(error) => self.note_error(&error),
             }
         }
@@ -290,8 +289,8 @@ impl<'a> Logs<'a> {
     /// Returns a hint at `--cluster-id` if a host or this machine has a write-ahead log from before a restore.
     /// A restore changes the cluster's ID, so such a log is recognized by its other ID.
     pub async fn suggest_log_before_restore(&self) -> Option<String> {
-        let Fleet { inventory, connections, facts_cache, health_cache, .. } = self.fleet;
-        let ids_on_hosts = find_earlier_clusters(inventory, connections, facts_cache).await;
+        let Fleet { inventory, facts_cache, health_cache, .. } = self.fleet;
+        let ids_on_hosts = find_earlier_clusters(inventory, facts_cache).await;
         let live_id = identify_live_cluster(inventory, facts_cache, health_cache)
             .await
             .map(|live| ClusterId(live.cluster).to_string());
@@ -348,28 +347,21 @@ fn select_hosts_of_cluster<'a>(holders: LogHolders<'a>, cluster_id: &str) -> Vec
 /// Returns where the write-ahead logs of a cluster are. If it has no members left, finds the logs that a restore has put aside.
 async fn locate_logs<'a>(
     inventory: &'a Inventory,
-    connections: &Connections,
-    facts_cache: &FactsCache,
+    facts_cache: &'a FactsCache,
     member_hosts: &[&'a Host],
     cluster_id: &str,
 ) -> Vec<LogPlace<'a>> {
     if member_hosts.is_empty() {
-        let mut earlier_logs = find_earlier_logs(inventory, connections, facts_cache).await;
+        let mut earlier_logs = find_earlier_logs(inventory, facts_cache).await;
         earlier_logs.retain(|log| log.cluster.to_string() == cluster_id);
         return earlier_logs.into_iter().map(|log| log.place).collect();
     }
-    member_hosts.iter().copied().map(LogPlace::of).collect()
+    member_hosts.iter().map(|host| LogPlace::of(facts_cache.at(host))).collect()
 }
 
 /// Reads the time marks, which say how far a log had come at each time. A host that fails is skipped with a warning.
-async fn read_marks_on_hosts(
-    connections: &Connections,
-    facts_cache: &FactsCache,
-    notifier: Notifier<'_>,
-    log_locations: &[LogPlace<'_>],
-) -> Vec<Mark> {
-    let answers =
-        join_all(log_locations.iter().map(|location| location.read_marks(connections, facts_cache, notifier))).await;
+async fn read_marks_on_hosts(notifier: Notifier<'_>, log_locations: &[LogPlace<'_>]) -> Vec<Mark> {
+    let answers = join_all(log_locations.iter().map(|location| location.read_marks(notifier))).await;
     let mut marks = Vec::new();
     for answer in answers {
         match answer {

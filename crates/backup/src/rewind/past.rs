@@ -79,7 +79,7 @@ pub async fn read_past(
     if search.cluster_id.is_some() {
         return Ok(past);
     }
-    for earlier_id in find_earlier_clusters(&fleet.inventory, &fleet.connections, &fleet.facts_cache).await {
+    for earlier_id in find_earlier_clusters(&fleet.inventory, &fleet.facts_cache).await {
         let earlier_search = Search { cluster_id: Some(earlier_id), ..search.clone() };
         let earlier_past = read_past_of_one_cluster(fleet, workspace, selection, &earlier_search).await;
         match earlier_past {
@@ -227,7 +227,7 @@ fn find_start_after_last_gap(periods: &[Period]) -> Option<i64> {
 /// Says why the history before `first_revision` could not be read. `None` if nothing is missing: the cluster began there, or was
 /// restored there, and the hosts have the log from before.
 async fn explain_missing_history(first_revision: i64, logs: Logs<'_>) -> Option<Unseen> {
-    let Fleet { inventory, connections, facts_cache, .. } = logs.fleet;
+    let Fleet { inventory, facts_cache, .. } = logs.fleet;
     let restored_revision = find_restored_revision(inventory, facts_cache, &logs.present.cluster_id).await;
     let begins_with_restore = restored_revision.is_some_and(|restored| first_revision <= restored);
     let begins_with_creation = first_revision <= 1;
@@ -235,7 +235,7 @@ async fn explain_missing_history(first_revision: i64, logs: Logs<'_>) -> Option<
         return None;
     }
     // The time before a restore is read separately, from the logs of the earlier clusters.
-    if begins_with_restore && !find_earlier_clusters(inventory, connections, facts_cache).await.is_empty() {
+    if begins_with_restore && !find_earlier_clusters(inventory, facts_cache).await.is_empty() {
         return None;
     }
     // These are failures on this machine, such as a missing key or a full disk.

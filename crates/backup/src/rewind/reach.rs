@@ -12,7 +12,7 @@ use common::error::line;
 use etcd::snapshot::manifest::Manifest;
 use etcd::wal::Log;
 use futures::future::join_all;
-use hosts::fleet::{Connections, FactsCache, Fleet, TaskError, read_cluster_from_database};
+use hosts::fleet::{Fleet, HostHandle, TaskError, read_cluster_from_database};
 use model::cluster::bootstrap::Found;
 use model::cluster::{Reach, UnusedData, UnusedDatabase};
 use model::inventory::{Host, Place};
@@ -151,7 +151,7 @@ async fn has_base_for_log(
     let facts = fleet.facts(host).await?;
     let version = find_oldest_running_version(&fleet.inventory, &fleet.facts_cache, &fleet.health_cache, &[host]).await;
     let folder = &catalog.workspace.folder;
-    let Some(start) = find_log_start(&fleet.connections, &fleet.facts_cache, folder, host, version.minor).await? else {
+    let Some(start) = find_log_start(folder, fleet.at(host), version.minor).await? else {
         return Ok(false);
     };
     if facts.may_have_database() {
@@ -185,31 +185,26 @@ async fn find_log_starts(fleet: &Fleet, workspace: &Workspace<'_>) -> Option<Log
         return None;
     }
     let answers =
-        join_all(hosts.into_iter().map(|host| {
-            find_log_start(&fleet.connections, &fleet.facts_cache, &workspace.folder, host, version.minor)
-        }))
-        .await;
+        join_all(hosts.into_iter().map(|host| find_log_start(&workspace.folder, fleet.at(host), version.minor))).await;
     Some(LogStarts { cluster_id, minor: version.minor, starts: answers.into_iter().flatten().flatten().collect() })
 }
 
 /// Finds where the write-ahead log on `host` begins: returns the last entry that a backup must contain for the log to continue
 /// it, and a time after which the log has all writes. `None` if the log is empty.
 async fn find_log_start(
-    connections: &Connections,
-    facts_cache: &FactsCache,
     folder: &StateFolder,
-    host: &Host,
+    host: HostHandle<'_>,
     running_minor: u64,
 ) -> Result<Option<Start>, TaskError> {
     let place = LogPlace::of(host);
-    let files = place.list_files(connections, facts_cache).await?;
+    let files = place.list_files().await?;
     let Some(oldest_file) = files.first() else { return Ok(None) };
     // A file's name has the index of its first entry. Older files were purged, so a backup must have all entries before that.
     if oldest_file.first > 0 {
         return Ok(Some(Start { required_index: oldest_file.first - 1, time: oldest_file.modified }));
     }
     // Each member's first file is named with index 0, so only its content shows whether it has all writes.
-    let Some(first_entries) = place.read_first_entries(connections, facts_cache, folder, oldest_file).await? else {
+    let Some(first_entries) = place.read_first_entries(folder, oldest_file).await? else {
         return Ok(None);
     };
     Ok(Some(Start { required_index: find_required_index(&first_entries, running_minor), time: oldest_file.modified }))

@@ -22,8 +22,8 @@ pub async fn find_unsaved_old_data(fleet: &Fleet, workspace: &Workspace<'_>) -> 
         let snapshots = on_disk(host, move || store.list()).await?;
         for (cluster, folder) in list_data_put_aside(fleet, host).await? {
             // No program runs here, so the release does not matter.
-            let files = MemberFiles::put_aside(&folder, host, "");
-            let log = read_wal_in_folder(&fleet.connections, host, &files.wal).await?;
+            let files = MemberFiles::put_aside(&folder, fleet.at(host), "");
+            let log = read_wal_in_folder(fleet.at(host), &files.wal).await?;
             let is_saved =
                 log.is_some_and(|log| snapshots.iter().any(|snapshot| snapshot.has_all_writes_of(cluster, &log)));
             if !is_saved {
@@ -39,7 +39,7 @@ async fn list_data_put_aside(fleet: &Fleet, host: &Host) -> Result<Vec<(ClusterI
     let facts = fleet.facts(host).await?;
     let restores = facts.restores.last.iter().chain(&facts.restores.previous);
     let mut found = Vec::new();
-    for log in find_earlier_logs_on(&fleet.connections, &fleet.facts_cache, host).await? {
+    for log in find_earlier_logs_on(fleet.at(host)).await? {
         let Some(folder) = log.place.aside else { continue };
         let is_recovered =
             restores.clone().any(|own| own.record.folder() == folder && own.record.former.is_recovered(&host.name));

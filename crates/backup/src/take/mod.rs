@@ -25,7 +25,7 @@ use diagnosis::refusal::{BackupObstacle, Refusal};
 use etcd::identity::ClusterId;
 use etcd::snapshot::manifest::Proof;
 use futures::future::{Either, select};
-use hosts::fleet::{FactsCache, Fleet, Taken, TaskError, find_v2_keys};
+use hosts::fleet::{Fleet, HostHandle, Taken, TaskError, find_v2_keys};
 use keep::make_manifest;
 use model::cluster::health::MemberHealth;
 use model::inventory::Host;
@@ -73,7 +73,7 @@ async fn take_from_member(
     let Ok(report) = &member.probe.report else { return Err(unobserved_error()) };
     let cluster_id = report.status.cluster;
     sources.warn_of_other_clusters(notifier, &host.name, cluster_id);
-    warn_unless_adopted_cluster(&fleet.facts_cache, notifier, host, cluster_id).await;
+    warn_unless_adopted_cluster(notifier, fleet.at(host), cluster_id).await;
     take_snapshot_with_manifest(fleet, workspace, host, cluster_id.to_string()).await
 }
 
@@ -193,14 +193,14 @@ async fn download_and_signal(
 
 /// Warns if `host` serves another cluster than the one that `etcd-ha adopt` has recorded in the inventory: the backup may then
 /// have the wrong data. This applies only while other tools still manage the member.
-async fn warn_unless_adopted_cluster(facts_cache: &FactsCache, notifier: Notifier<'_>, host: &Host, served: ClusterId) {
+async fn warn_unless_adopted_cluster(notifier: Notifier<'_>, host: HostHandle<'_>, served: ClusterId) {
     let Some(adopted) = host.adopted else { return };
     if adopted.cluster_id == served {
         return;
     }
     // Once etcd-ha has its own configuration on the host, a restore may have changed the ID, so a difference means nothing.
     // If the host cannot be observed, the warning is given: the IDs do differ.
-    let is_managed = facts_cache.get_or_observe(host).await.is_ok_and(|facts| {
+    let is_managed = host.facts().await.is_ok_and(|facts| {
         facts.config.active.is_some() || model::cluster::pods::find_expected_cluster_id(adopted, &facts) == served
     });
     if !is_managed {
@@ -225,7 +225,7 @@ pub async fn require_no_v2_keys<'a>(
     if fleet.inventory.backup.may_lack_v2_keys || !host.may_serve_v2_api() {
         return Ok(());
     }
-    match find_v2_keys(&fleet.connections, host).await {
+    match find_v2_keys(fleet.at(host)).await {
         Ok(None) => {}
         Ok(Some(keys)) => {
             let refusal = Refusal::from(BackupObstacle::LacksV2Keys { keys: keys.to_string() });

@@ -6,27 +6,24 @@ use crate::workspace::Workspace;
 use common::error::{ExitStatus, line};
 use data_encoding::BASE64;
 use diagnosis::refusal::RestoreObstacle;
-use hosts::fleet::{Connections, TaskError, is_log_cut, read_cluster_from_database, read_wal_in_folder};
+use hosts::fleet::{HostHandle, TaskError, is_log_cut, read_cluster_from_database, read_wal_in_folder};
 use hosts::host::Script;
 use model::host::DataFile;
 use model::host::{HostFacts, HostLayout};
-use model::inventory::Host;
 
 /// Makes a snapshot with all writes in the log of a host's present member, by running the host's etcd on a copy of the data.
 /// Refuses if that etcd is newer than the data, and would upgrade it, or if the log is cut.
 pub(crate) async fn apply_current_log(
-    connections: &Connections,
     workspace: &Workspace<'_>,
     files: &MemberFiles<'_>,
     facts: &HostFacts,
 ) -> Result<Opened, TaskError> {
-    let replay = replay_current_log(connections, workspace, files, facts).await?;
-    download_replayed_copy(connections, workspace, files, &replay).await
+    let replay = replay_current_log(workspace, files, facts).await?;
+    download_replayed_copy(workspace, files, &replay).await
 }
 
 /// Applies the log of a host's present member to a copy on that host. Refuses if the log is cut, or the data would be upgraded.
 pub(crate) async fn replay_current_log(
-    connections: &Connections,
     workspace: &Workspace<'_>,
     files: &MemberFiles<'_>,
     facts: &HostFacts,
@@ -36,18 +33,18 @@ pub(crate) async fn replay_current_log(
         let problem = format!("{} has no database", files.host.name);
         return Err(TaskError::problem(ExitStatus::Failed, problem, "its log needs a backup to begin with"));
     }
-    refuse_upgrade_of_data(connections, files.host, facts).await?;
-    refuse_cut_log(connections, files.host, facts).await?;
-    replay_log(connections, workspace, files).await
+    refuse_upgrade_of_data(files.host, facts).await?;
+    refuse_cut_log(files.host, facts).await?;
+    replay_log(workspace, files).await
 }
 
 /// Fails if etcd has cut the member's log at a damaged record. The database is ahead of such a log, and etcd would not become
 /// ready with both.
-async fn refuse_cut_log(connections: &Connections, host: &Host, facts: &HostFacts) -> Result<(), TaskError> {
+async fn refuse_cut_log(host: HostHandle<'_>, facts: &HostFacts) -> Result<(), TaskError> {
     if facts.data_files.damaged() != Some(DataFile::Log) {
         return Ok(());
     }
-    let log = read_wal_in_folder(connections, host, &HostLayout::of(host).wal).await?;
+    let log = read_wal_in_folder(host, &HostLayout::of(&host).wal).await?;
     if log.is_some_and(|log| is_log_cut(&log, facts)) {
         let problem = format!("etcd has cut the write-ahead log of {} at a damaged record", host.name);
         return Err(TaskError::problem(ExitStatus::Failed, problem, "only its database can be used"));
@@ -57,15 +54,15 @@ async fn refuse_cut_log(connections: &Connections, host: &Host, facts: &HostFact
 
 /// Fails if other tools have installed an etcd on `host` whose minor version is newer than the member's data.
 /// Running that program would raise the version of the data. Unknown versions pass.
-async fn refuse_upgrade_of_data(connections: &Connections, host: &Host, facts: &HostFacts) -> Result<(), TaskError> {
-    let is_installed_by_others = facts.installation().is_foreign();
+async fn refuse_upgrade_of_data(host: HostHandle<'_>, facts: &HostFacts) -> Result<(), TaskError> {
+    let is_installed_by_others = !facts.supervisor().uses_our_programs();
     if !is_installed_by_others {
         return Ok(());
     }
     let Some(program_version) = facts.service.started.as_ref().and_then(|started| started.version.as_ref()) else {
         return Ok(());
     };
-    let connection = connections.get(host).await?;
+    let connection = host.connection().await?;
     let Some(stored) = read_cluster_from_database(&connection, &host.paths.data).await? else { return Ok(()) };
     let Some(data_version) = stored.version else { return Ok(()) };
     if !would_upgrade_data(program_version.minor, data_version.minor) {
@@ -90,23 +87,18 @@ fn would_upgrade_data(program_minor: u64, data_minor: u64) -> bool {
 
 /// Copies a member's data on its host, has etcd apply the whole write-ahead log to the copy, and downloads the result.
 /// The member's own files stay as they are. The caller deletes the copy.
-pub(crate) async fn apply_log_to_copy(
-    connections: &Connections,
-    workspace: &Workspace<'_>,
-    files: &MemberFiles<'_>,
-) -> Result<Opened, TaskError> {
-    let replay = replay_log(connections, workspace, files).await?;
-    download_replayed_copy(connections, workspace, files, &replay).await
+pub(crate) async fn apply_log_to_copy(workspace: &Workspace<'_>, files: &MemberFiles<'_>) -> Result<Opened, TaskError> {
+    let replay = replay_log(workspace, files).await?;
+    download_replayed_copy(workspace, files, &replay).await
 }
 
 pub(crate) async fn download_replayed_copy(
-    connections: &Connections,
     workspace: &Workspace<'_>,
     files: &MemberFiles<'_>,
     replay: &Replay,
 ) -> Result<Opened, TaskError> {
     let shell_function = "send";
-    download_by_function(connections, workspace, files, shell_function, replay.database_size).await
+    download_by_function(workspace, files, shell_function, replay.database_size).await
 }
 
 /// What a host has found while it applied the log to its working copy.
@@ -131,27 +123,23 @@ impl Replay {
     }
 }
 
-async fn replay_log(
-    connections: &Connections,
-    workspace: &Workspace<'_>,
-    files: &MemberFiles<'_>,
-) -> Result<Replay, TaskError> {
+async fn replay_log(workspace: &Workspace<'_>, files: &MemberFiles<'_>) -> Result<Replay, TaskError> {
     let host = files.host;
-    let time_limit = salvage_time_limit(host);
+    let time_limit = salvage_time_limit(&host);
     workspace.notifier.step(format!("applying the log of {} to a copy of its data", host.name));
-    let connection = connections.get(host).await?;
+    let connection = host.connection().await?;
     let mut copy_script = script(files, "copy");
-    if files.host.is_pod() {
-        copy_script += &model::host::build_pod_program_functions(&HostLayout::of(files.host));
+    if files.host.supervisor().has_programs_in_image() {
+        copy_script += &model::host::build_pod_program_functions(&HostLayout::of(&files.host));
         copy_script += "copy_pod_programs\n";
     }
     connection.run(Script::new("copy the member's data", &copy_script).extend_limit(time_limit)).await?;
 
-    let first_error = match start_etcd_with_copy(connections, files).await {
+    let first_error = match start_etcd_with_copy(files).await {
         Ok(replay) => return Ok(replay),
         Err(error) => error,
     };
-    match drop_snapshots_ahead_of_database(connections, files).await {
+    match drop_snapshots_ahead_of_database(files).await {
         Ok(true) => {}
         Ok(false) => return Err(first_error),
         Err(error) => {
@@ -163,23 +151,20 @@ async fn replay_log(
         "the database of {} is older than its raft snapshot, so its log is applied from there",
         host.name
     ));
-    start_etcd_with_copy(connections, files).await
+    start_etcd_with_copy(files).await
 }
 
-async fn start_etcd_with_copy(connections: &Connections, files: &MemberFiles<'_>) -> Result<Replay, TaskError> {
-    let replay = build_replay_script(connections, files).await?;
-    let script = Script::new("apply the log", &replay).extend_limit(salvage_time_limit(files.host));
-    let answer = connections.get(files.host).await?.run(script).await?;
+async fn start_etcd_with_copy(files: &MemberFiles<'_>) -> Result<Replay, TaskError> {
+    let replay = build_replay_script(files).await?;
+    let script = Script::new("apply the log", &replay).extend_limit(salvage_time_limit(&files.host));
+    let answer = files.host.connection().await?.run(script).await?;
     Ok(Replay::parse(&answer))
 }
 
 /// Deletes from the working copy the raft snapshots that are ahead of its database. Returns whether there were any.
-async fn drop_snapshots_ahead_of_database(
-    connections: &Connections,
-    files: &MemberFiles<'_>,
-) -> Result<bool, TaskError> {
-    let connection = connections.get(files.host).await?;
-    let Some(database) = read_cluster_from_database(&connection, &copy_folder(files.host)).await? else {
+async fn drop_snapshots_ahead_of_database(files: &MemberFiles<'_>) -> Result<bool, TaskError> {
+    let connection = files.host.connection().await?;
+    let Some(database) = read_cluster_from_database(&connection, &copy_folder(&files.host)).await? else {
         return Ok(false);
     };
     // etcd has created this database in the place of a missing one. The log of a restored cluster lacks the restored keys.
@@ -193,11 +178,11 @@ async fn drop_snapshots_ahead_of_database(
 
 /// Builds the script that has etcd apply the whole write-ahead log in the working copy of a member's data.
 /// etcd applies only committed entries. So the script cuts the log after its intact records, and appends one that commits all.
-async fn build_replay_script(connections: &Connections, files: &MemberFiles<'_>) -> Result<String, TaskError> {
+async fn build_replay_script(files: &MemberFiles<'_>) -> Result<String, TaskError> {
     let host = files.host;
-    let log_folder = format!("{}/member/wal", copy_folder(host));
-    let Some(log) = read_wal_in_folder(connections, host, &log_folder).await? else {
-        return Err(TaskError::unobserved(host));
+    let log_folder = format!("{}/member/wal", copy_folder(&host));
+    let Some(log) = read_wal_in_folder(host, &log_folder).await? else {
+        return Err(TaskError::unobserved(&host));
     };
     let intact_length = log.end.length;
     let commit_record = BASE64.encode(&log.end.commit_record());

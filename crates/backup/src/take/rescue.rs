@@ -7,7 +7,7 @@ use crate::snapshot::Opened;
 use crate::workspace::{Notifier, Workspace};
 use common::boxed;
 use common::error::{ExitStatus, Explain as _, line};
-use hosts::fleet::{Connections, FactsCache, Fleet, MemberWals, TaskError, read_all_wals, survivors};
+use hosts::fleet::{FactsCache, Fleet, MemberWals, TaskError, read_all_wals, survivors};
 use model::cluster::bootstrap::Found;
 use model::cluster::bootstrap::split::Split;
 use model::cluster::bootstrap::strays::strays;
@@ -50,7 +50,7 @@ pub async fn take_backup_or_copy(
     if is_login_refused(&cluster, &last_error) {
         notifier.warn(line(&last_error));
     }
-    for host in rank_hosts_to_copy(&fleet.connections, &fleet.facts_cache, notifier, &cluster, options.from).await {
+    for host in rank_hosts_to_copy(&fleet.facts_cache, notifier, &cluster, options.from).await {
         match copy_member_data(fleet, workspace, &host).await {
             Ok(snapshot) => {
                 warn_of_unconfirmed_copy(notifier, &cluster, &host.name);
@@ -126,7 +126,7 @@ async fn observe_if_copy_is_allowed<'a>(
 /// that the inventory lacks.
 fn is_unmanaged_and_inaccessible(cluster: &Cluster<'_>, backup_error: &TaskError) -> bool {
     let has_quorum = cluster.has_quorum();
-    let is_installed_by_others = cluster.observed().any(|(_, facts)| facts.installation().is_foreign());
+    let is_installed_by_others = cluster.observed().any(|(_, facts)| !facts.supervisor().uses_our_files());
     // A wrong password stays an error, or a scheduled command would hide it forever.
     let lacks_password = cluster.inventory.auth.is_none() && is_login_refused(cluster, backup_error);
     is_installed_by_others && (!has_quorum || lacks_password)
@@ -140,7 +140,6 @@ fn is_login_refused(cluster: &Cluster<'_>, backup_error: &TaskError) -> bool {
 /// Returns the hosts whose data folder may be copied, the one with the newest data first.
 /// If the user names a host, only that one qualifies. Otherwise all do, except those with data of another cluster.
 async fn rank_hosts_to_copy(
-    connections: &Connections,
     facts_cache: &FactsCache,
     notifier: Notifier<'_>,
     cluster: &Cluster<'_>,
@@ -148,7 +147,7 @@ async fn rank_hosts_to_copy(
 ) -> Vec<Host> {
     let data_on_hosts: Vec<_> = cluster.observed().map(|(host, facts)| Found::on(host, facts)).collect();
     let hosts_of_other_clusters = strays(&data_on_hosts);
-    let mut newest_first = rank_hosts_by_newest_log(connections, facts_cache, notifier, cluster).await;
+    let mut newest_first = rank_hosts_by_newest_log(facts_cache, notifier, cluster).await;
     match named_host {
         Some(name) => newest_first.retain(|host| host.name == name),
         None => newest_first.retain(|host| !hosts_of_other_clusters.contains_key(&host.name)),
@@ -158,12 +157,11 @@ async fn rank_hosts_to_copy(
 
 /// Returns the hosts whose data has survived, the one with the newest write-ahead log first. Warns if a host withholds its log.
 async fn rank_hosts_by_newest_log(
-    connections: &Connections,
     facts_cache: &FactsCache,
     notifier: Notifier<'_>,
     cluster: &Cluster<'_>,
 ) -> Vec<Host> {
-    let MemberWals { by_host: wals, refusal: read_error, warnings } = read_all_wals(connections, facts_cache).await;
+    let MemberWals { by_host: wals, refusal: read_error, warnings } = read_all_wals(facts_cache).await;
     for warning in warnings {
         notifier.warn(warning);
     }

@@ -12,7 +12,7 @@ use crate::workspace::{Notifier, Workspace};
 use common::error::line;
 use common::units::disk_time;
 use etcd::snapshot::manifest::Manifest;
-use hosts::fleet::{Connections, FactsCache, Fleet, MemberClients, TaskError};
+use hosts::fleet::{Fleet, HostHandle, MemberClients, TaskError};
 use hosts::host::Script;
 use model::cluster::bootstrap::Found;
 use model::cluster::space::quota_in_settings;
@@ -32,7 +32,7 @@ pub(super) fn copy_folder(host: &Host) -> String {
 
 /// The folders of a member's data, and the program that reads them.
 pub(crate) struct MemberFiles<'a> {
-    pub host: &'a Host,
+    pub host: HostHandle<'a>,
     member: String,
     pub wal: String,
     etcd: String,
@@ -47,13 +47,13 @@ pub(crate) struct MemberFiles<'a> {
 }
 
 impl<'a> MemberFiles<'a> {
-    pub fn current(host: &'a Host, facts: &HostFacts) -> Self {
-        let layout = HostLayout::of(host);
+    pub fn current(host: HostHandle<'a>, facts: &HostFacts) -> Self {
+        let layout = HostLayout::of(&host);
         let release = facts.generation().and_then(Generation::release_folder);
         let found = facts.service.started.as_ref().and_then(|started| started.program.as_deref());
         let mut etcd = release.map(|release| format!("{release}/etcd")).or(found.map(str::to_owned));
-        let mut user = facts.data_user(host);
-        if host.is_pod() {
+        let mut user = facts.data_user(&host);
+        if host.supervisor().has_programs_in_image() {
             etcd = Some(format!("{}/bin/etcd", layout.pod_folder()));
             // systemd runs no unit as a user without an account, which a pod may have.
             "root".clone_into(&mut user);
@@ -63,7 +63,7 @@ impl<'a> MemberFiles<'a> {
             member: format!("{}/member", host.paths.data),
             etcd: etcd.unwrap_or_else(|| format!("{}/bin/etcd", layout.active())),
             user,
-            is_installed_by_others: facts.installation().is_foreign(),
+            is_installed_by_others: !facts.supervisor().uses_our_programs(),
             wal: layout.wal,
             is_stored_plain: false,
             counts_keys: false,
@@ -71,12 +71,12 @@ impl<'a> MemberFiles<'a> {
     }
 
     /// The files that a restore or its undo has put aside. `folder` is below the data folder, such as `restore-1f/old`.
-    pub fn put_aside(folder: &str, host: &'a Host, release: &str) -> Self {
+    pub fn put_aside(folder: &str, host: HostHandle<'a>, release: &str) -> Self {
         let old = |top: &String| format!("{top}/{folder}");
         let member = old(&host.paths.data);
         let wal = host.paths.wal.as_ref().map_or_else(|| format!("{member}/wal"), old);
-        if host.is_pod() {
-            let etcd = format!("{}/bin/etcd", HostLayout::of(host).pod_folder());
+        if host.supervisor().has_programs_in_image() {
+            let etcd = format!("{}/bin/etcd", HostLayout::of(&host).pod_folder());
             return Self {
                 host,
                 member,
@@ -103,19 +103,19 @@ impl<'a> MemberFiles<'a> {
 
     /// The database in what [`apply_log_to_copy`] leaves on the host.
     pub fn replayed_database(&self) -> String {
-        format!("{}/member/snap/db", copy_folder(self.host))
+        format!("{}/member/snap/db", copy_folder(&self.host))
     }
 
     /// What [`apply_log_to_copy`] leaves on the host.
     pub fn working_copy(&self) -> OwnCopy {
-        OwnCopy::WorkingCopy { folder: copy_folder(self.host), owner: self.user.clone() }
+        OwnCopy::WorkingCopy { folder: copy_folder(&self.host), owner: self.user.clone() }
     }
 }
 
 /// Builds a shell script that defines the functions of `salvage.sh` for a member's `files`, and then runs `call`: the name of one
 /// of those functions, with its arguments.
 pub(super) fn script(files: &MemberFiles<'_>, call: &str) -> String {
-    let host = files.host;
+    let host = files.host.entry;
     let layout = HostLayout::of(host);
     // An etcd that other tools have installed may be too old for `--logger`. An empty value omits the option.
     let logger = if files.is_installed_by_others { "" } else { "zap" };
@@ -143,7 +143,7 @@ pub(crate) async fn copy_member_data(
 ) -> Result<Opened, TaskError> {
     let notifier = workspace.notifier;
     let facts = fleet.facts(host).await?;
-    let mut snapshot = match try_snapshot_with_log(&fleet.connections, workspace, host, &facts).await? {
+    let mut snapshot = match try_snapshot_with_log(workspace, fleet.at(host), &facts).await? {
         Some(snapshot) => snapshot,
         None => {
             let database = fetch_database(fleet, workspace, host).await?;
@@ -159,18 +159,17 @@ pub(crate) async fn copy_member_data(
 /// Makes a snapshot by applying the write-ahead log to a working copy of the data on `host`, and then deletes that copy.
 /// `None` if the host is read-only or, with a warning, if the attempt fails. Only a failed deletion is an error.
 async fn try_snapshot_with_log(
-    connections: &Connections,
     workspace: &Workspace<'_>,
-    host: &Host,
+    host: HostHandle<'_>,
     facts: &HostFacts,
 ) -> Result<Option<Opened>, TaskError> {
     if host.is_read_only() {
         return Ok(None);
     }
     let files = MemberFiles::current(host, facts);
-    let attempt = apply_current_log(connections, workspace, &files, facts).await;
+    let attempt = apply_current_log(workspace, &files, facts).await;
     let snapshot = attempt.inspect_err(|error| workspace.notifier.warn(line(error))).ok();
-    delete_working_copy(connections, &files).await?;
+    delete_working_copy(&files).await?;
     Ok(snapshot)
 }
 
@@ -195,35 +194,30 @@ pub(crate) async fn fetch_database(fleet: &Fleet, workspace: &Workspace<'_>, hos
         return Ok(snapshot);
     }
     let facts = fleet.facts(host).await?;
-    download_database_file(&fleet.connections, workspace, &MemberFiles::current(host, &facts)).await
+    download_database_file(workspace, &MemberFiles::current(fleet.at(host), &facts)).await
 }
 
 /// Returns the size of the member's database file in bytes, or 0 if there is none.
-pub(crate) async fn read_database_size(
-    connections: &Connections,
-    facts_cache: &FactsCache,
-    host: &Host,
-) -> Result<u64, TaskError> {
-    let facts = facts_cache.get_or_observe(host).await?;
-    let size = measure_database(connections, &MemberFiles::current(host, &facts)).await?;
-    size.ok_or_else(|| TaskError::unobserved(host))
+pub(crate) async fn read_database_size(host: HostHandle<'_>) -> Result<u64, TaskError> {
+    let facts = host.facts().await?;
+    let size = measure_database(&MemberFiles::current(host, &facts)).await?;
+    size.ok_or_else(|| TaskError::unobserved(&host))
 }
 
 /// Downloads a member's database file as it is, without the writes that are only in its write-ahead log.
 pub(crate) async fn download_database_file(
-    connections: &Connections,
     workspace: &Workspace<'_>,
     files: &MemberFiles<'_>,
 ) -> Result<Opened, TaskError> {
     // The size limits the download. An unknown one counts as 0, so the download fails.
-    let size = measure_database(connections, files).await?.unwrap_or_default();
+    let size = measure_database(files).await?.unwrap_or_default();
     let shell_function = "send_database";
-    download_by_function(connections, workspace, files, shell_function, size).await
+    download_by_function(workspace, files, shell_function, size).await
 }
 
 /// Asks the host for the size of the database file in bytes. `None` if the answer is no number.
-async fn measure_database(connections: &Connections, files: &MemberFiles<'_>) -> Result<Option<u64>, TaskError> {
-    let connection = connections.get(files.host).await?;
+async fn measure_database(files: &MemberFiles<'_>) -> Result<Option<u64>, TaskError> {
+    let connection = files.host.connection().await?;
     let answer = connection.run(Script::read_only("measure the database", &script(files, "database_size"))).await?;
     Ok(parse_number(&answer))
 }
@@ -234,13 +228,12 @@ fn parse_number<T: std::str::FromStr>(output: &[u8]) -> Option<T> {
 
 /// Runs a function of `salvage.sh` that prints a database of `size` bytes, and opens that output as a snapshot.
 pub(super) async fn download_by_function(
-    connections: &Connections,
     workspace: &Workspace<'_>,
     files: &MemberFiles<'_>,
     shell_function: &str,
     size: u64,
 ) -> Result<Opened, TaskError> {
-    let connection = connections.get(files.host).await?;
+    let connection = files.host.connection().await?;
     let folder = &workspace.folder;
     let file = if files.is_stored_plain { folder.create_named_temporary()? } else { folder.create_temporary()? };
     let database = RemoteDatabase {
@@ -255,29 +248,24 @@ pub(super) async fn download_by_function(
 
 /// Reads the revision of a member: from the member if it runs, and else from its database file, whose log may have later ones.
 /// `None` after any failure.
-pub(crate) async fn read_member_revision(
-    connections: &Connections,
-    facts_cache: &FactsCache,
-    clients: &MemberClients,
-    host: &Host,
-) -> Option<i64> {
-    let facts = facts_cache.get_or_observe(host).await.ok()?;
+pub(crate) async fn read_member_revision(clients: &MemberClients, host: HostHandle<'_>) -> Option<i64> {
+    let facts = host.facts().await.ok()?;
     if facts.unit.runs() {
-        let member = clients.get(host).await.ok()?;
+        let member = clients.get(&host).await.ok()?;
         return member.revision().await.ok();
     }
     let text = script(&MemberFiles::current(host, &facts), "revision");
-    let connection = connections.get(host).await.ok()?;
+    let connection = host.connection().await.ok()?;
     let answer = connection
-        .run(Script::read_only("read the revision", &text).extend_limit(salvage_time_limit(host)))
+        .run(Script::read_only("read the revision", &text).extend_limit(salvage_time_limit(&host)))
         .await
         .ok()?;
     parse_number(&answer)
 }
 
 /// Deletes the copy of a member's data that [`apply_log_to_copy`] leaves on its host.
-pub(crate) async fn delete_working_copy(connections: &Connections, files: &MemberFiles<'_>) -> Result<(), TaskError> {
-    let connection = connections.get(files.host).await?;
+pub(crate) async fn delete_working_copy(files: &MemberFiles<'_>) -> Result<(), TaskError> {
+    let connection = files.host.connection().await?;
     connection.run(Script::new("delete the copy", &script(files, "discard"))).await?;
     Ok(())
 }

@@ -137,11 +137,8 @@ impl Finder<'_> {
         let first_read = async {
             if matches!(self.pick, Pick::Since(_)) { recent.extend().await } else { recent.extend_while_cheap().await }
         };
-        let log = LogPlace::of(self.live.host);
-        let (mut extended, marks) = tokio::join!(
-            first_read,
-            log.read_marks(&self.fleet.connections, &self.fleet.facts_cache, self.workspace.notifier)
-        );
+        let log = LogPlace::of(self.fleet.at(self.live.host));
+        let (mut extended, marks) = tokio::join!(first_read, log.read_marks(self.workspace.notifier));
         // Only `--since` depends on the time marks. Otherwise, deletions just lack their times if the host does not give them.
         let marks = if matches!(self.pick, Pick::Since(_)) { marks? } else { marks.unwrap_or_default() };
         if matches!(self.pick, Pick::Since(_)) && marks.is_empty() {
@@ -154,7 +151,7 @@ impl Finder<'_> {
         let found = loop {
             let is_last = !extended.inspect_err(|error| self.workspace.notifier.warn(line(error))).unwrap_or(false)
                 || !recent.is_cut_short();
-            let window = recent.window(&self.fleet.connections, &self.fleet.facts_cache, &marks, self.search).await?;
+            let window = recent.window(&self.fleet.facts_cache, &marks, self.search).await?;
             let (mut found, deleted) = self.judge(&window);
             if let Some(deleted) = deleted
                 && (is_last || found.doubt.is_none())

@@ -6,7 +6,7 @@ use crate::keys::Selection;
 use crate::live::keys::LiveKeys;
 use crate::rewind::{Actor, Bursts, Mark, Marks, Origin, Search, is_mark, read_log_tail};
 use etcd::snapshot::KeyValue;
-use hosts::fleet::{Connections, FactsCache, TaskError};
+use hosts::fleet::{FactsCache, TaskError};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A watch makes the member read all later changes while writes wait. So each step adds about so many bytes, up to a limit.
@@ -173,7 +173,6 @@ impl<'a> Recent<'a> {
     /// The deletions in the changes so far. Without the member's log, they have neither a user nor a time.
     pub async fn window(
         &mut self,
-        connections: &Connections,
         facts_cache: &FactsCache,
         marks: &[Mark],
         search: &Search,
@@ -194,7 +193,7 @@ impl<'a> Recent<'a> {
         let size = TAIL.0 + 2 * needed.iter().map(|change| change.bytes as usize + OVERHEAD as usize).sum::<usize>();
         let host = self.live.host;
         let (entries, expired) =
-            tokio::join!(read_log_tail(connections, facts_cache, host, size.min(TAIL.1)), self.find_expired());
+            tokio::join!(read_log_tail(facts_cache.at(host), size.min(TAIL.1)), self.find_expired());
         expired?;
         let mut entries = entries.unwrap_or_default();
         entries.retain(|entry| entry.index <= self.end.index);

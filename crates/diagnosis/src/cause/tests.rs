@@ -174,7 +174,7 @@ fn examples() -> Vec<Cause> {
         Cause::NotReplaced(Refused::NoPlace),
         Cause::Unfit(Objection::failed(crate::fitness::Subject::Systemd, "systemd does not run")),
         Cause::Unsupported("etcd 3.5.1 is no intermediate version on the way to 3.6".into()),
-        Cause::Obstacle(Obstacle::HasQuorum.into()),
+        Cause::Obstacle(Obstacle::NoUnit.into()),
         Cause::ChangeObstacle(ChangeObstacle::SizesUnknown.into()),
         Cause::FirewallObstacle(FirewallObstacle::NoFirewall { host: "node02".into() }.into()),
         Cause::ConnectionObstacle(ConnectionObstacle::LosesLogin.into()),
@@ -183,6 +183,8 @@ fn examples() -> Vec<Cause> {
         Cause::BackupObstacle(BackupObstacle::NoTimeMarks.into()),
         Cause::KeptDiskObstacle(KeptDiskObstacle::SeveralClusters.into()),
         Cause::AdoptionObstacle(AdoptionObstacle::NoVersion.into()),
+        Cause::RecoveryObstacle(RecoveryObstacle::HasQuorum.into()),
+        Cause::RotationObstacle(RotationObstacle::Aborting.into()),
     ]
 }
 

@@ -142,7 +142,7 @@ impl Call<'_> {
             return Some(Rejection::UnknownIssuer(self.to.name.clone()));
         }
         // The member calls with another certificate, or a unit of others may ask for none.
-        if self.from.settings.contains_key("peer-client-cert-file") || self.to_facts.installation().is_foreign() {
+        if self.from.settings.contains_key("peer-client-cert-file") || !self.to_facts.supervisor().uses_our_files() {
             return None;
         }
         if !profile.client_auth {

@@ -86,7 +86,7 @@ fn package(host: &Host, facts: &HostFacts) -> Option<Objection> {
         .programs
         .packages
         .first()
-        .filter(|_| !has_our_unit(facts) && !facts.installation().is_foreign() && !was_taken_over)?;
+        .filter(|_| !has_our_unit(facts) && facts.supervisor().uses_our_files() && !was_taken_over)?;
     let message = format!(
         "its package `{}` also manages etcd: an upgrade of it could restart the member, and its removal delete `{}` or the \
          user `{USER}`",
@@ -120,7 +120,7 @@ pub fn foreign(host: &Host, facts: &HostFacts) -> Vec<Objection> {
     };
     let unit_file = layout.unit_file();
     match facts.unit.fragment.as_str() {
-        _ if !facts.unit.runs() || facts.installation().has_other_unit() => {}
+        _ if !facts.unit.runs() || !facts.supervisor().starts_by_our_unit() => {}
         // Our unit file was deleted after the start. A deploy writes it again.
         "" if facts.running_generation().is_some() => {}
         "" => found(Subject::Foreign, "another etcd runs there, whose unit file is gone".to_owned()),
@@ -128,7 +128,7 @@ pub fn foreign(host: &Host, facts: &HostFacts) -> Vec<Objection> {
         fragment => found(Subject::Foreign, format!("another etcd runs there, from `{fragment}`")),
     }
     let texts = [(&unit_file, &facts.service.unit_text), (&layout.environment_file(), &facts.config.environment)];
-    for (path, text) in texts.into_iter().skip(usize::from(facts.installation().has_other_unit())) {
+    for (path, text) in texts.into_iter().skip(usize::from(!facts.supervisor().starts_by_our_unit())) {
         if text.as_ref().is_some_and(|text| !is_ours(text)) {
             found(Subject::Foreign, format!("`{path}` is there and was not written by etcd-ha"));
         }

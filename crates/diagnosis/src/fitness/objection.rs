@@ -1,7 +1,8 @@
 //! Problems of a host, for the task `preflight` and for `check`.
 
 /// The subject of an objection.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, strum::IntoStaticStr)]
+#[strum(serialize_all = "kebab-case", prefix = "unfit.")]
 #[allow(missing_docs, reason = "the names say it")]
 pub enum Subject {
     /// The operating system.

@@ -12,8 +12,7 @@ use semver::Version;
 
 /// Whether drop-ins would change the variables of our unit. A takeover puts the drop-ins of the old unit aside.
 fn has_relevant_drop_ins(facts: &HostFacts) -> bool {
-    let installation = facts.installation();
-    facts.service.drop_ins.affect_variables() && !installation.has_other_unit() && !installation.awaits_takeover()
+    facts.service.drop_ins.affect_variables() && facts.supervisor().starts_by_our_unit() && !facts.awaits_takeover()
 }
 
 /// The options of the host's entry that a drop-in overrides.

@@ -44,13 +44,13 @@ fn object_to_second_manifests(pod: &StaticPod) -> Vec<Objection> {
 /// Returns the reasons why the member's pod would not stay stopped. There are none for a unit.
 #[must_use]
 pub fn object_to_stop_of_pod(facts: &HostFacts) -> Vec<Objection> {
-    facts.managed_pod().map(object_to_second_manifests).unwrap_or_default()
+    facts.pod_of_kubelet().map(object_to_second_manifests).unwrap_or_default()
 }
 
 /// Returns the reasons why the member's pod could not be stopped and started again. There are none for a unit.
 #[must_use]
 pub fn object_to_start_of_pod(host: &Host, facts: &HostFacts) -> Vec<Objection> {
-    let Some(pod) = facts.managed_pod() else { return Vec::new() };
+    let Some(pod) = facts.pod_of_kubelet() else { return Vec::new() };
     let mut objections = object_to_second_manifests(pod);
     objections.extend(find_obstacle_to_start(host, facts, pod));
     objections
@@ -106,7 +106,7 @@ fn find_obstacle_to_start(host: &Host, facts: &HostFacts, pod: &StaticPod) -> Op
 /// Returns the version of the release from which a restore takes `etcdutl`, if no program of the member's pod can restore.
 #[must_use]
 pub fn find_release_needed_to_restore(facts: &HostFacts) -> Option<&Version> {
-    let pod = facts.managed_pod()?;
+    let pod = facts.pod_of_kubelet()?;
     let version = facts.version_of_pod()?;
     (pod.lacks_etcdutl && !StaticPod::can_restore_without_etcdutl(version)).then_some(version)
 }
@@ -131,7 +131,7 @@ pub fn warn_of_missing_etcdutl(host: &Host, facts: &HostFacts) -> Option<Objecti
 pub(super) fn list_warnings_about_pod(host: &Host, facts: &HostFacts) -> Vec<Objection> {
     let Some(pod) = &facts.service.pod else { return Vec::new() };
     let mut warnings = object_to_second_manifests(pod);
-    if host.is_pod() {
+    if !host.supervisor().uses_systemd() {
         warnings.extend(find_obstacle_to_start(host, facts, pod));
     }
     warnings.extend(warn_of_missing_etcdutl(host, facts));
@@ -162,7 +162,7 @@ mod tests {
             ("3.5.21", true, false, false),
         ] {
             let mut facts = HostFacts::of(b"");
-            facts.service.unit_owner = model::host::facts::UnitOwner::Kubelet;
+            facts.service.supervisor = model::host::Supervisor::Kubelet;
             let pod = StaticPod { version: version.parse().ok(), lacks_etcdutl, ..StaticPod::default() };
             facts.service.pod = Some(Box::new(pod));
             if has_release {

@@ -58,7 +58,7 @@ fn problem(file: &SettingFile, host: &Host, facts: &HostFacts) -> Option<String>
 pub fn objections(host: &Host, facts: &HostFacts) -> Vec<Objection> {
     let mut objections = Vec::new();
     // A takeover has its own checks of the old installation's files.
-    if facts.installation().is_foreign() {
+    if !facts.supervisor().uses_our_files() {
         return objections;
     }
     let config = &host.paths.config;

@@ -44,7 +44,7 @@ fn foreign_sockets(facts: &HostFacts) -> Vec<SocketAddr> {
     }
     // Only the options of our own unit's process name all its sockets.
     let Some(options) = present_options(facts) else { return Vec::new() };
-    if !facts.unit.ready() || facts.process_variables().is_none() || facts.installation().awaits_takeover() {
+    if !facts.unit.ready() || facts.process_variables().is_none() || facts.awaits_takeover() {
         return Vec::new();
     }
     let own = all_listeners(&options);

@@ -22,7 +22,7 @@ pub fn rolled_back(line: &str) -> Option<String> {
 pub fn dependents_warning(facts: &HostFacts) -> Option<String> {
     let units =
         facts.unit.dependents.iter().map(|unit| format!("`{unit}`")).reduce(|all, next| format!("{all}, {next}"))?;
-    if facts.managed_pod().is_some() {
+    if facts.pod_of_kubelet().is_some() {
         return Some("its API server stops before etcd, and starts again once the member serves".to_owned());
     }
     Some(format!(

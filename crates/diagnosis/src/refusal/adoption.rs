@@ -9,7 +9,8 @@ use etcd::identity::ClusterId;
 use model::cluster::start_hazard::StartHazard;
 use time::OffsetDateTime;
 
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, strum::IntoStaticStr)]
+#[strum(serialize_all = "kebab-case", prefix = "adoption.")]
 pub enum AdoptionObstacle {
     #[error("{0}")]
     OfKubeadm(crate::kubeadm::KubeadmsWork),

@@ -7,7 +7,8 @@ use common::error::ExitStatus::Unhealthy;
 use common::text::human_bytes;
 use common::words::quoted;
 
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, strum::IntoStaticStr)]
+#[strum(serialize_all = "kebab-case", prefix = "backup.")]
 pub enum BackupObstacle {
     #[error("{candidates}")]
     LatestInDoubt { candidates: String },

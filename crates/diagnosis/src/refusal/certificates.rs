@@ -9,7 +9,8 @@ use model::host::RecordGap;
 use pki::{PkiError, PresentedSerial, Stage};
 use std::path::PathBuf;
 
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, strum::IntoStaticStr)]
+#[strum(serialize_all = "kebab-case", prefix = "certificate.")]
 pub enum CertificateObstacle {
     #[error("there is no key of a valid CA that has issued `{path}` on `{host}`")]
     NoIssuerKey { path: String, host: String },
@@ -108,14 +109,7 @@ impl From<CertificateObstacle> for Refusal {
             CertificateObstacle::UnknownKeysOfMember { .. } => {
                 refusal.text(Also, "a new CA locks them out: `etcd-ha certs rotate-ca`, and then `--finish`")
             }
-            CertificateObstacle::SerialOfMember { name, names_own_ca, .. } => {
-                let edit = if names_own_ca { "change or delete `pki.ca_cert` and `pki.ca_key`, then " } else { "" };
-                let advice = format!(
-                    "replace the CA first: {edit}run `etcd-ha certs rotate-ca`, `etcd-ha certs rotate-ca --finish` and \
-                     `etcd-ha certs revoke {name}`"
-                );
-                refusal.text(Also, advice)
-            }
+            CertificateObstacle::SerialOfMember { name, names_own_ca, .. } => advise_new_ca_before_revocation(refusal, &name, names_own_ca),
             CertificateObstacle::OpenPeerPort => refusal
                 .text(Also, "give all members' certificates one common name")
                 .text(OrElse, "set `peer-cert-allowed-hostname` in `etcd.settings` to a name that all of them have, and no client")
@@ -141,13 +135,7 @@ impl From<CertificateObstacle> for Refusal {
             CertificateObstacle::FolderCannotIssue { leaving, in_restore, .. } => {
                 refusal.text(Also, "use the current PKI folder").change_ca_without(leaving, in_restore)
             }
-            CertificateObstacle::FoundFilesMissing { adopt_command, .. } => refusal.text(Also, "put them back").text(
-                OrElse,
-                match adopt_command {
-                    Some(line) => format!("let etcd-ha issue new ones: `{line}` copies the CA key"),
-                    None => "go on without that host until `etcd-ha certs rotate-ca` has made a new CA".to_owned(),
-                },
-            ),
+            CertificateObstacle::FoundFilesMissing { adopt_command, .. } => advise_on_missing_files(refusal, adopt_command),
             CertificateObstacle::PeersHaveOwnCa { .. } => {
                 refusal.text(Also, "put them on the host, and name them in the inventory")
             }
@@ -172,14 +160,7 @@ impl From<CertificateObstacle> for Refusal {
             }
             CertificateObstacle::ClientRevoked { name, file } => refusal
                 .text(Also, format!("`etcd-ha certs issue -i {file} --name {name} --force` lets the client back in")),
-            CertificateObstacle::UnrecordedCertificates { is_rotating, file, .. } => {
-                let refusal = Self { file: Some(file), ..refusal };
-                if is_rotating {
-                    return refusal.command(Command::Rotate(Stage::Switch), " locks out all certificates of the old CA");
-                }
-                let effect = " begins the change to a new CA, and its `--finish` locks out all certificates of this one";
-                refusal.command(Command::Rotate(Stage::Trust), effect)
-            }
+            CertificateObstacle::UnrecordedCertificates { is_rotating, file, .. } => advise_new_ca(refusal, is_rotating, file),
             CertificateObstacle::GatewayRefusesName { name, .. } => refusal.text(
                 Also,
                 format!(
@@ -210,4 +191,32 @@ impl Refusal {
             self.run(Sentence, "if it is lost, run ", Command::Remove(host), rest)
         }
     }
+}
+
+fn advise_new_ca(refusal: Refusal, is_rotating: bool, file: String) -> Refusal {
+    let refusal = Refusal { file: Some(file), ..refusal };
+    if is_rotating {
+        return refusal.command(Command::Rotate(Stage::Switch), " locks out all certificates of the old CA");
+    }
+    let effect = " begins the change to a new CA, and its `--finish` locks out all certificates of this one";
+    refusal.command(Command::Rotate(Stage::Trust), effect)
+}
+
+fn advise_new_ca_before_revocation(refusal: Refusal, name: &str, names_own_ca: bool) -> Refusal {
+    let edit = if names_own_ca { "change or delete `pki.ca_cert` and `pki.ca_key`, then " } else { "" };
+    let advice = format!(
+        "replace the CA first: {edit}run `etcd-ha certs rotate-ca`, `etcd-ha certs rotate-ca --finish` and \
+                     `etcd-ha certs revoke {name}`"
+    );
+    refusal.text(Also, advice)
+}
+
+fn advise_on_missing_files(refusal: Refusal, adopt_command: Option<String>) -> Refusal {
+    refusal.text(Also, "put them back").text(
+        OrElse,
+        match adopt_command {
+            Some(line) => format!("let etcd-ha issue new ones: `{line}` copies the CA key"),
+            None => "go on without that host until `etcd-ha certs rotate-ca` has made a new CA".to_owned(),
+        },
+    )
 }

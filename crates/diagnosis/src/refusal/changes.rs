@@ -8,7 +8,8 @@ use crate::fitness::take_edits_back;
 use model::inventory::KeyChange;
 use semver::Version;
 
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, strum::IntoStaticStr)]
+#[strum(serialize_all = "kebab-case", prefix = "change.")]
 pub enum ChangeObstacle {
     #[error("`{host}` was deployed with another `{key}` ({change}), which cannot change: {why}")]
     FixedKey { host: String, key: String, change: String, why: String, old: String },

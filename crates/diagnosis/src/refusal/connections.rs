@@ -10,7 +10,8 @@ use model::users::gateway::GatewayCollision;
 use model::users::{DroppedClient, can_log_in};
 use semver::Version;
 
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, strum::IntoStaticStr)]
+#[strum(serialize_all = "kebab-case", prefix = "connection.")]
 pub enum ConnectionObstacle {
     #[error(
         "etcd's authentication is on, and the members would no longer take etcd-ha's certificate \
@@ -129,13 +130,7 @@ impl From<ConnectionObstacle> for Refusal {
                 "move the clients first: change one member with `--limit HOST`, and give them its new \
                  endpoint (`etcd-ha connect` records that). `--cut-off-clients` goes on nevertheless",
             ),
-            ConnectionObstacle::NoEndpointLeft { remedy, file, .. } => refusal.text(
-                Also,
-                format!(
-                    "add any new host to the inventory and deploy first; then {remedy}; if the client is \
-                 gone, delete `{file}` where it was set up, or revoke the client; `--cut-off-clients` goes on nevertheless"
-                ),
-            ),
+            ConnectionObstacle::NoEndpointLeft { remedy, file, .. } => advise_new_endpoint(refusal, &remedy, &file),
             ConnectionObstacle::ConnectedToLeavingMember { .. } => refusal.text(
                 Also,
                 "no present member would stay: add the new host to the inventory and deploy, give the clients its \
@@ -160,13 +155,7 @@ impl From<ConnectionObstacle> for Refusal {
             ConnectionObstacle::MoveBesideLearner => {
                 refusal.text(Also, "deploy the new member first, with the old address in the inventory")
             }
-            ConnectionObstacle::SourceNotCertified { address } => refusal.text(
-                Also,
-                format!(
-                    "add `extra_names: [\"{address}\"]` to the host in the inventory, at least until that \
-                 address is gone"
-                ),
-            ),
+            ConnectionObstacle::SourceNotCertified { address } => advise_extra_name(refusal, &address),
             ConnectionObstacle::OtherClientProtocol { .. } => refusal.text(
                 Also,
                 "deploy `tls: { clients: both }` first, and turn the old protocol off once all clients \
@@ -188,40 +177,27 @@ impl From<ConnectionObstacle> for Refusal {
             ),
             ConnectionObstacle::AuthWouldEnd => refusal.text(Also, "add `--disable-auth` to turn authentication off"),
             ConnectionObstacle::AuthLocksOut => refusal.text(Also, "add `password: { file: FILE }` to `auth`"),
-            ConnectionObstacle::UserTakesNoPassword { name } => refusal.text(Also, delete_user(&common::shell::quote(&name))),
+            ConnectionObstacle::UserTakesNoPassword { name } => {
+                refusal.text(Also, delete_user(&common::shell::quote(&name)))
+            }
             ConnectionObstacle::GatewayActsAsUser(_) => refusal.text(Also, GatewayCollision::REMEDY),
             ConnectionObstacle::ClientsUnchecked => refusal.text(Also, "run the same command again"),
             ConnectionObstacle::UsersChangedDuringRun => refusal.text(Also, "run the same command again"),
             ConnectionObstacle::RestartOutsideLimit { host } => {
                 refusal.text(Also, format!("run the same command again with `{host}` in `--limit`"))
             }
-            ConnectionObstacle::WatchesStayOpen { file, .. } => refusal.with_exit(ExitStatus::Unhealthy).text(
-                Also,
-                format!(
-                    "once those hosts and their members answer, `etcd-ha deploy -i {file}` ends the watches; if another tool \
-                     manages the members, restart them with that tool"
-                ),
-            ),
-            ConnectionObstacle::RightsUnenforced { edit } => refusal.text(Also, edit.hint()).text(Also, MOVE_CLIENTS_FIRST),
+            ConnectionObstacle::WatchesStayOpen { file, .. } => advise_on_open_watches(refusal, &file),
+            ConnectionObstacle::RightsUnenforced { edit } => {
+                refusal.text(Also, edit.hint()).text(Also, MOVE_CLIENTS_FIRST)
+            }
             ConnectionObstacle::WholeCaHasAccess { edit } => refusal
                 .text(Also, edit.hint())
                 .text(OrElse, "write `enabled: false` there if the CA serves only this cluster's clients"),
             ConnectionObstacle::ClientsDropped { clients, further_edit } => {
-                let mut refusal = refusal.text(Also, "put the entries back, or remove the users with these lines under `clients`:");
-                for client in clients {
-                    refusal = refusal.text(Line, format!("  {}", client.format_absent_entry()));
-                }
-                match further_edit {
-                    Some(edit) => refusal.text(Line, format!("also {}", edit.hint())).text(Also, MOVE_CLIENTS_FIRST),
-                    None => refusal,
-                }
+                advise_absent_entries(refusal, &clients, further_edit)
             }
             ConnectionObstacle::CredentialOpensAllKeys { edit, is_for_metrics, .. } => {
-                let mut refusal = refusal.text(Also, format!("{}, and deploy", edit.hint()));
-                if is_for_metrics {
-                    refusal = refusal.text(Also, "metrics need no credential with `metrics: { scheme: http }` under `etcd`");
-                }
-                refusal.text(Also, "`--all-keys` accepts a credential for all keys")
+                advise_authentication(refusal, edit, is_for_metrics)
             }
             ConnectionObstacle::UserIsRoot { name } => refusal.text(Also, delete_user(&name)),
             ConnectionObstacle::PasswordUnknown { name, .. } => refusal.text(Also, delete_user(&name)),
@@ -314,4 +290,53 @@ impl ConflictKind {
             Self::AllowedPeerName => "add that name to `extra_names` of each host, or remove the setting and deploy",
         }
     }
+}
+
+fn advise_absent_entries(refusal: Refusal, clients: &[DroppedClient], further_edit: Option<AuthEdit>) -> Refusal {
+    let mut refusal = refusal.text(Also, "put the entries back, or remove the users with these lines under `clients`:");
+    for client in clients {
+        refusal = refusal.text(Line, format!("  {}", client.format_absent_entry()));
+    }
+    match further_edit {
+        Some(edit) => refusal.text(Line, format!("also {}", edit.hint())).text(Also, MOVE_CLIENTS_FIRST),
+        None => refusal,
+    }
+}
+
+fn advise_authentication(refusal: Refusal, edit: AuthEdit, is_for_metrics: bool) -> Refusal {
+    let mut refusal = refusal.text(Also, format!("{}, and deploy", edit.hint()));
+    if is_for_metrics {
+        refusal = refusal.text(Also, "metrics need no credential with `metrics: { scheme: http }` under `etcd`");
+    }
+    refusal.text(Also, "`--all-keys` accepts a credential for all keys")
+}
+
+fn advise_on_open_watches(refusal: Refusal, file: &str) -> Refusal {
+    refusal.with_exit(ExitStatus::Unhealthy).text(
+        Also,
+        format!(
+            "once those hosts and their members answer, `etcd-ha deploy -i {file}` ends the watches; if another tool \
+                     manages the members, restart them with that tool"
+        ),
+    )
+}
+
+fn advise_new_endpoint(refusal: Refusal, remedy: &str, file: &str) -> Refusal {
+    refusal.text(
+                Also,
+                format!(
+                    "add any new host to the inventory and deploy first; then {remedy}; if the client is \
+                 gone, delete `{file}` where it was set up, or revoke the client; `--cut-off-clients` goes on nevertheless"
+                ),
+            )
+}
+
+fn advise_extra_name(refusal: Refusal, address: &str) -> Refusal {
+    refusal.text(
+        Also,
+        format!(
+            "add `extra_names: [\"{address}\"]` to the host in the inventory, at least until that \
+                 address is gone"
+        ),
+    )
 }

@@ -17,25 +17,8 @@ impl From<BootstrapError> for Refusal {
         let BootstrapError { host, data_dir, problem } = &error;
         let replace = Command::Replace(host.clone());
         match problem {
-            DataProblem::Gone(_) => refusal
-                .text(Also, format!("check that the data disk is mounted at `{data_dir}`"))
-                .run(Also, "if the data is gone, ", Command::restore_latest(), " restores a backup")
-                .text(
-                    Sentence,
-                    "to create a new, empty cluster instead, remove the link `active` from every host's \
-                     config folder, and run again",
-                ),
-            DataProblem::Mismatch(_) => refusal
-                .run(
-                    Also,
-                    "if the cluster was restored from a snapshot, run ",
-                    Command::DEPLOY,
-                    " first: it records the new ID",
-                )
-                .text(
-                    Sentence,
-                    format!("otherwise `{data_dir}` on `{host}` may be the only good copy of another cluster's data"),
-                ),
+            DataProblem::Gone(_) => advise_mount_or_restore(refusal, data_dir),
+            DataProblem::Mismatch(_) => advise_on_other_id(refusal, host, data_dir),
             DataProblem::Stray { .. } => {
                 refusal.command(replace, " puts that data aside, and has the other members send theirs")
             }
@@ -45,21 +28,7 @@ impl From<BootstrapError> for Refusal {
                 replace,
                 " has the other members send it again",
             ),
-            DataProblem::Removed { forced_by: Some(other), .. } => refusal
-                .text(
-                    Also,
-                    format!(
-                        "leave every data dir as it is: `{other}` turns most members away, as after \
-                     `--force-new-cluster`"
-                    ),
-                )
-                .run(
-                    Sentence,
-                    "if that was a mistake, ",
-                    Command::Stop(vec![other.clone()]),
-                    " lets them form their cluster again, without the writes that it has acknowledged since",
-                )
-                .text(Sentence, format!("replace them only if `{other}` has the right data")),
+            DataProblem::Removed { forced_by: Some(other), .. } => advise_on_forced_cluster(refusal, other),
             DataProblem::Removed { .. } => refusal
                 .command(replace, " puts the old data aside, and adds a new member")
                 .text(Or, "take the host out of the inventory"),
@@ -105,14 +74,7 @@ impl From<BootstrapError> for Refusal {
                      longer needed, {STOP_FIRST}, then move `{data_dir}` aside and run again"
                 ),
             ),
-            DataProblem::KeptDisk(_) => refusal
-                .run(Also, "if the hosts have got new systems, ", Command::TakeOver, " installs etcd around that data")
-                .text(
-                    Sentence,
-                    format!(
-                        "a deploy never deletes data: if it is no longer needed, move `{data_dir}` on `{host}` aside"
-                    ),
-                ),
+            DataProblem::KeptDisk(_) => advise_takeover(refusal, host, data_dir),
             DataProblem::Unrecorded { other_host, .. } => refusal.text(
                 Also,
                 format!(
@@ -150,4 +112,54 @@ impl From<BootstrapError> for Refusal {
             ),
         }
     }
+}
+
+fn advise_mount_or_restore(refusal: Refusal, data_dir: &str) -> Refusal {
+    refusal
+        .text(Also, format!("check that the data disk is mounted at `{data_dir}`"))
+        .run(Also, "if the data is gone, ", Command::restore_latest(), " restores a backup")
+        .text(
+            Sentence,
+            "to create a new, empty cluster instead, remove the link `active` from every host's \
+                     config folder, and run again",
+        )
+}
+
+fn advise_on_other_id(refusal: Refusal, host: &str, data_dir: &str) -> Refusal {
+    refusal
+        .run(
+            Also,
+            "if the cluster was restored from a snapshot, run ",
+            Command::DEPLOY,
+            " first: it records the new ID",
+        )
+        .text(
+            Sentence,
+            format!("otherwise `{data_dir}` on `{host}` may be the only good copy of another cluster's data"),
+        )
+}
+
+fn advise_on_forced_cluster(refusal: Refusal, other: &str) -> Refusal {
+    refusal
+        .text(
+            Also,
+            format!(
+                "leave every data dir as it is: `{other}` turns most members away, as after \
+                     `--force-new-cluster`"
+            ),
+        )
+        .run(
+            Sentence,
+            "if that was a mistake, ",
+            Command::Stop(vec![other.to_owned()]),
+            " lets them form their cluster again, without the writes that it has acknowledged since",
+        )
+        .text(Sentence, format!("replace them only if `{other}` has the right data"))
+}
+
+fn advise_takeover(refusal: Refusal, host: &str, data_dir: &str) -> Refusal {
+    refusal.run(Also, "if the hosts have got new systems, ", Command::TakeOver, " installs etcd around that data").text(
+        Sentence,
+        format!("a deploy never deletes data: if it is no longer needed, move `{data_dir}` on `{host}` aside"),
+    )
 }

@@ -4,7 +4,8 @@ use super::steps::Joint::{Also, Or};
 use super::steps::Refusal;
 use crate::cause::Cause;
 
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, strum::IntoStaticStr)]
+#[strum(serialize_all = "kebab-case", prefix = "firewall.")]
 pub enum FirewallObstacle {
     #[error("`client_networks` limits no client on `{host}`, where neither firewalld nor ufw is on")]
     NoFirewall { host: String },

@@ -6,7 +6,8 @@ use crate::cause::Cause;
 use crate::command::{Command, Source};
 use semver::Version;
 
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, strum::IntoStaticStr)]
+#[strum(serialize_all = "kebab-case", prefix = "kept-disk.")]
 pub enum KeptDiskObstacle {
     #[error("the data disks belong to several clusters")]
     SeveralClusters,

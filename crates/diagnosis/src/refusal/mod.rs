@@ -10,7 +10,9 @@ mod data;
 mod firewalls;
 mod kept_disks;
 mod obstacles;
+mod recovery;
 mod restores;
+mod rotation;
 mod steps;
 #[cfg(test)]
 mod tests;
@@ -22,5 +24,7 @@ pub use changes::{ChangeObstacle, USE_GATED_TASKS};
 pub use connections::{AuthEdit, ConflictKind, ConnectionObstacle};
 pub use firewalls::FirewallObstacle;
 pub use kept_disks::KeptDiskObstacle;
+pub use recovery::RecoveryObstacle;
 pub use restores::RestoreObstacle;
+pub use rotation::{RightFolder, RotationObstacle};
 pub use steps::{Joint, Refusal, Step};

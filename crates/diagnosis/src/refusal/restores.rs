@@ -10,7 +10,8 @@ use common::text::human_bytes;
 use model::cluster::space::setting_for;
 use semver::Version;
 
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, strum::IntoStaticStr)]
+#[strum(serialize_all = "kebab-case", prefix = "restore.")]
 pub enum RestoreObstacle {
     #[error("{log_error}; its database alone cannot be used either: {database_error}")]
     SurvivorUnusable { log_error: String, database_error: String },
@@ -120,32 +121,10 @@ impl From<RestoreObstacle> for Refusal {
             RestoreObstacle::BackupsNotListed { name, .. } => refusal
                 .text(Also, "make that place readable, and run this again")
                 .text(Or, format!("add `--from {name}`, which recovers without that comparison")),
-            RestoreObstacle::SurvivorUnusable { .. } => refusal
-                .with_exit(ExitStatus::Failed)
-                .text(Also, "remove the cause, and run this again; `--from HOST` takes another survivor")
-                .run(
-                    Sentence,
-                    "only if no database is intact: ",
-                    Command::restore_latest(),
-                    " loses the writes since the last backup",
-                ),
+            RestoreObstacle::SurvivorUnusable { .. } => advise_other_source(refusal),
             RestoreObstacle::OldDataUnusable { .. } => refusal.or_restore_snapshot_from_before(),
-            RestoreObstacle::NotGone { name, service } => refusal.text(
-                Also,
-                format!(
-                    "let it take part, or stop it permanently: `etcd-ha exec {name} -- systemctl disable --now \
-                 {service}`"
-                ),
-            ),
-            RestoreObstacle::SilentHosts { hosts, .. } => refusal.text(
-                Also,
-                format!(
-                    "a host that comes back with its disk loses nothing, so try that first; if only its \
-                 address changed, correct the inventory and run `etcd-ha deploy`. If it is gone permanently, \
-                 add `--without {}`, or put a new host into the inventory",
-                    hosts.join(",")
-                ),
-            ),
+            RestoreObstacle::NotGone { name, service } => advise_stop(refusal, &name, &service),
+            RestoreObstacle::SilentHosts { hosts, .. } => advise_on_silent_hosts(refusal, &hosts),
             RestoreObstacle::LatestChanged { .. } => refusal.text(Also, "name the one to restore"),
             RestoreObstacle::LatestChangedSinceFailure { failed_backup, .. } => {
                 let retry = Command::Restore(Source::Backup(failed_backup), Vec::new());
@@ -168,14 +147,9 @@ impl From<RestoreObstacle> for Refusal {
                  restores with the earlier CA, and lets all its clients back in",
             ),
             RestoreObstacle::Overtaken => refusal.text(Also, "`etcd-ha history` shows it"),
-            RestoreObstacle::NoEarlierData { host, joined_later } => refusal.text(
-                Also,
-                if joined_later {
-                    JOINED_LATER.to_owned()
-                } else {
-                    format!("mount its disks. If they are lost, add `--without {host}`")
-                },
-            ),
+            RestoreObstacle::NoEarlierData { host, joined_later } => {
+                advise_on_missing_data(refusal, &host, joined_later)
+            }
             RestoreObstacle::BeganWithOtherVersion { version } => {
                 refusal.text(Also, format!("set `etcd.version` to {version} until it is finished"))
             }
@@ -204,3 +178,48 @@ const NOT_IN_INVENTORY: &str = "if this inventory is an old copy, get the curren
                  or disable its etcd";
 const JOINED_LATER: &str = "its member joined later, so there is no undo any more; restore a backup from before \
                  instead";
+
+fn advise_on_silent_hosts(refusal: Refusal, hosts: &[String]) -> Refusal {
+    refusal.text(
+        Also,
+        format!(
+            "a host that comes back with its disk loses nothing, so try that first; if only its \
+                 address changed, correct the inventory and run `etcd-ha deploy`. If it is gone permanently, \
+                 add `--without {}`, or put a new host into the inventory",
+            hosts.join(",")
+        ),
+    )
+}
+
+fn advise_on_missing_data(refusal: Refusal, host: &str, joined_later: bool) -> Refusal {
+    refusal.text(
+        Also,
+        if joined_later {
+            JOINED_LATER.to_owned()
+        } else {
+            format!("mount its disks. If they are lost, add `--without {host}`")
+        },
+    )
+}
+
+fn advise_other_source(refusal: Refusal) -> Refusal {
+    refusal
+        .with_exit(ExitStatus::Failed)
+        .text(Also, "remove the cause, and run this again; `--from HOST` takes another survivor")
+        .run(
+            Sentence,
+            "only if no database is intact: ",
+            Command::restore_latest(),
+            " loses the writes since the last backup",
+        )
+}
+
+fn advise_stop(refusal: Refusal, name: &str, service: &str) -> Refusal {
+    refusal.text(
+        Also,
+        format!(
+            "let it take part, or stop it permanently: `etcd-ha exec {name} -- systemctl disable --now \
+                 {service}`"
+        ),
+    )
+}

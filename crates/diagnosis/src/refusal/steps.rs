@@ -128,6 +128,30 @@ impl fmt::Display for Refusal {
 impl std::error::Error for Refusal {}
 
 impl Explain for Refusal {
+    fn kind(&self) -> &'static str {
+        let Some(cause) = self.causes.first() else { return self.exit.kind() };
+        match cause {
+            Cause::Gate(closed) => closed.as_ref().into(),
+            Cause::DataDir(error) => (&error.problem).into(),
+            Cause::Restricted(restriction) => restriction.into(),
+            Cause::NotReplaced(reason) => reason.into(),
+            Cause::Unfit(objection) => objection.subject.into(),
+            Cause::Unsupported(_) => "unsupported",
+            Cause::Obstacle(obstacle) => obstacle.as_ref().into(),
+            Cause::AdoptionObstacle(obstacle) => obstacle.as_ref().into(),
+            Cause::BackupObstacle(obstacle) => obstacle.as_ref().into(),
+            Cause::CertificateObstacle(obstacle) => obstacle.as_ref().into(),
+            Cause::ChangeObstacle(obstacle) => obstacle.as_ref().into(),
+            Cause::ConnectionObstacle(obstacle) => obstacle.as_ref().into(),
+            Cause::FirewallObstacle(obstacle) => obstacle.as_ref().into(),
+            Cause::KeptDiskObstacle(obstacle) => obstacle.as_ref().into(),
+            Cause::RecoveryObstacle(obstacle) => obstacle.as_ref().into(),
+            Cause::RestoreObstacle(obstacle) => obstacle.as_ref().into(),
+            Cause::RotationObstacle(obstacle) => obstacle.as_ref().into(),
+            of_finding => of_finding.kind(),
+        }
+    }
+
     fn hint(&self) -> Option<String> {
         let ((_, first), others) = self.steps.split_first()?;
         let mut hint = self.clause(first);

@@ -1,7 +1,7 @@
 mod by_subject;
 
 use super::*;
-use crate::cause::{Obstacle, RightFolder};
+use crate::cause::Obstacle;
 use common::error::Explain as _;
 use etcd::identity::{ClusterId, MemberId};
 use model::cluster::bootstrap::{BootstrapError, DataProblem};
@@ -38,27 +38,29 @@ fn assert_complete(source: &str, examples: impl Iterator<Item = impl Debug>) {
 
 #[test]
 fn obstacles() {
+    let of_recovery = [
+        RecoveryObstacle::DataDiffers,
+        RecoveryObstacle::HasQuorum,
+        RecoveryObstacle::OnlyRemovedHosts,
+        RecoveryObstacle::NoSurvivor,
+        RecoveryObstacle::NoDataOn { host: host() },
+        RecoveryObstacle::LogsNotComparable,
+        RecoveryObstacle::QuorumCanReturn { intact: 2, voters: 3, best: host(), have_moved: true },
+        RecoveryObstacle::QuorumCanReturn { intact: 2, voters: 3, best: host(), have_moved: false },
+        RecoveryObstacle::MayHaveOwnWrites { host: host() },
+        RecoveryObstacle::WritesSinceCopy { host: host() },
+        RecoveryObstacle::QuorumIsBack,
+        RecoveryObstacle::NothingToUndo,
+        RecoveryObstacle::NothingToContinue,
+        RecoveryObstacle::RestoreStranded { restore: "restore 1".into(), members: 3 },
+        RecoveryObstacle::NoneServedBefore { restore: "restore 1".into() },
+        RecoveryObstacle::TooFewFromBefore { restore: "restore 1".into(), present: 1, voters: 3 },
+        RecoveryObstacle::OutsiderWouldServe { outsider: "node04=10.19.0.58".into() },
+        RecoveryObstacle::RestoredDataMissing { host: host() },
+        RecoveryObstacle::UnlikeBackup { host: host(), keys: 2, hash: 2, backup_keys: 9, backup_hash: 9 },
+        RecoveryObstacle::RestoredDataDiffers { problem: Problem::Data("at revision 9".into()) },
+    ];
     let examples = [
-        Obstacle::DataDiffers,
-        Obstacle::HasQuorum,
-        Obstacle::OnlyRemovedHosts,
-        Obstacle::NoSurvivor,
-        Obstacle::NoDataOn { host: host() },
-        Obstacle::LogsNotComparable,
-        Obstacle::QuorumCanReturn { intact: 2, voters: 3, best: host(), have_moved: true },
-        Obstacle::QuorumCanReturn { intact: 2, voters: 3, best: host(), have_moved: false },
-        Obstacle::MayHaveOwnWrites { host: host() },
-        Obstacle::WritesSinceCopy { host: host() },
-        Obstacle::QuorumIsBack,
-        Obstacle::NothingToUndo,
-        Obstacle::NothingToContinue,
-        Obstacle::RestoreStranded { restore: "restore 1".into(), members: 3 },
-        Obstacle::NoneServedBefore { restore: "restore 1".into() },
-        Obstacle::TooFewFromBefore { restore: "restore 1".into(), present: 1, voters: 3 },
-        Obstacle::OutsiderWouldServe { outsider: "node04=10.19.0.58".into() },
-        Obstacle::RestoredDataMissing { host: host() },
-        Obstacle::UnlikeBackup { host: host(), keys: 2, hash: 2, backup_keys: 9, backup_hash: 9 },
-        Obstacle::RestoredDataDiffers { problem: Problem::Data("at revision 9".into()) },
         Obstacle::DownWithData { host: host(), data_dir: "/var/lib/etcd".into(), other_unit: Some("etcd".into()) },
         Obstacle::NoUnit,
         Obstacle::NothingToStart,
@@ -92,31 +94,37 @@ fn obstacles() {
         },
         Obstacle::VersionsDiffer { newest: Version::new(3, 6, 14), is_ahead: true },
         Obstacle::VersionsDiffer { newest: Version::new(3, 6, 14), is_ahead: false },
-        Obstacle::OldLayout { host: host() },
-        Obstacle::AddressPending { host: host() },
-        Obstacle::NoMembers,
-        Obstacle::NoCertificates,
-        Obstacle::ExternalCertificates,
-        Obstacle::HostWouldMissChange { host: host(), can_remove: true },
-        Obstacle::HostWouldMissChange { host: host(), can_remove: false },
-        Obstacle::OutsiderWouldMissChange { name: host() },
-        Obstacle::UndoWouldTrustOld,
-        Obstacle::Aborting,
-        Obstacle::ClientFilesMissing,
-        Obstacle::Switching,
-        Obstacle::HasNewCertificate { host: host() },
-        Obstacle::RotationWasAborted { since: String::new() },
-        Obstacle::RotationWasFinished { host: host(), since: String::new() },
-        Obstacle::OtherCa { host: host(), since: String::new(), folder: RightFolder::Original },
-        Obstacle::OtherCa { host: host(), since: String::new(), folder: RightFolder::Rotating },
-        Obstacle::OtherCa { host: host(), since: String::new(), folder: RightFolder::Newer },
-        Obstacle::OtherCa { host: host(), since: String::new(), folder: RightFolder::At("pki/prod".into()) },
-        Obstacle::MissingCa { host: host(), since: String::new(), folder: RightFolder::Original.into() },
-        Obstacle::TrustChanged,
-        Obstacle::OtherRotation { since: String::new() },
+    ];
+    let of_rotation = [
+        RotationObstacle::OldLayout { host: host() },
+        RotationObstacle::AddressPending { host: host() },
+        RotationObstacle::NoMembers,
+        RotationObstacle::NoCertificates,
+        RotationObstacle::ExternalCertificates,
+        RotationObstacle::HostWouldMissChange { host: host(), can_remove: true },
+        RotationObstacle::HostWouldMissChange { host: host(), can_remove: false },
+        RotationObstacle::OutsiderWouldMissChange { name: host() },
+        RotationObstacle::UndoWouldTrustOld,
+        RotationObstacle::Aborting,
+        RotationObstacle::ClientFilesMissing,
+        RotationObstacle::Switching,
+        RotationObstacle::HasNewCertificate { host: host() },
+        RotationObstacle::RotationWasAborted { since: String::new() },
+        RotationObstacle::RotationWasFinished { host: host(), since: String::new() },
+        RotationObstacle::OtherCa { host: host(), since: String::new(), folder: RightFolder::Original },
+        RotationObstacle::OtherCa { host: host(), since: String::new(), folder: RightFolder::Rotating },
+        RotationObstacle::OtherCa { host: host(), since: String::new(), folder: RightFolder::Newer },
+        RotationObstacle::OtherCa { host: host(), since: String::new(), folder: RightFolder::At("pki/prod".into()) },
+        RotationObstacle::MissingCa { host: host(), since: String::new(), folder: RightFolder::Original.into() },
+        RotationObstacle::TrustChanged,
+        RotationObstacle::OtherRotation { since: String::new() },
     ];
     assert_complete(include_str!("../cause/obstacle.rs"), examples.iter());
-    insta::assert_snapshot!(examples.map(shown).concat());
+    assert_complete(include_str!("recovery.rs"), of_recovery.iter());
+    assert_complete(include_str!("rotation.rs"), of_rotation.iter());
+    insta::assert_snapshot!(
+        of_recovery.map(shown).concat() + &examples.map(shown).concat() + &of_rotation.map(shown).concat()
+    );
 }
 
 #[test]
@@ -233,7 +241,7 @@ fn a_hint_stops_the_unit_before_it_moves_data() {
 
 #[test]
 fn an_advised_restore_leaves_out_the_same_hosts() {
-    let mut refusal = Refusal::from(Obstacle::NoSurvivor);
+    let mut refusal = Refusal::from(RecoveryObstacle::NoSurvivor);
     refusal.restore_without(&[host()]);
     assert!(refusal.hint().unwrap().contains("`etcd-ha restore latest --without node02`"));
 }

@@ -42,7 +42,7 @@ pub(super) fn finding(observation: &Observation<'_>, host: &Host) -> Finding {
     let has_answered = observation.details.relayed.iter().any(|(other, _)| other.name == host.name);
     let may_be_gone = matches!(access, HostAccess::Silent | HostAccess::NoSsh) && !has_answered;
     if may_be_gone && observation.can_change_members() && !is_read_only && !cluster.is_pending(host) {
-        if host.is_pod() {
+        if host.supervisor().gets_files_from_kubeadm() {
             let lead = "if the host is gone permanently, remove its member, and add a node with `kubeadm join --control-plane`:";
             return finding.next([Remedy::run(lead, Command::Remove(host.name.clone()))]);
         }

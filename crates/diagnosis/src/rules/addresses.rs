@@ -44,7 +44,7 @@ pub(super) fn add_lost_address(
     findings: &mut Vec<Finding>,
 ) {
     let mut finding = Finding::of(node.host, Cause::AddressLost { old_address });
-    if node.host.is_pod() {
+    if node.host.supervisor().gets_files_from_kubeadm() {
         // kubeadm has written the address into the manifests and the certificates of the whole control plane.
         findings.iter_mut().for_each(Finding::demote);
         let step = format!(

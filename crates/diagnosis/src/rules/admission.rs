@@ -54,7 +54,7 @@ fn report_missing_safeguards(observation: &Observation<'_>) -> Option<Finding> {
 
 /// The command `deploy` with these flags. Beside adopted members, it also needs `--take-over`, or it would be refused.
 fn advise_deploy(observation: &Observation<'_>, mut flags: Vec<&str>) -> Remedy {
-    if observation.cluster.observed().any(|(_, facts)| facts.installation().awaits_takeover()) {
+    if observation.cluster.observed().any(|(_, facts)| facts.awaits_takeover()) {
         flags.push("--take-over");
     }
     observation.line("deploy", &flags.join(" "))

@@ -141,7 +141,7 @@ fn contradicted(node: &HostNode<'_>) -> Option<Finding> {
 fn not_joined(node: &HostNode<'_>) -> Option<Finding> {
     let HostNode { host, facts, cluster, .. } = *node;
     let state = node.member_state();
-    if has_no_unit(facts) && facts.data.is_none() && !host.is_read_only() && !host.is_pod() {
+    if has_no_unit(facts) && facts.data.is_none() && !host.supervisor().stays_with_other_tool() {
         let evidence = match state {
             MemberState::Lost { learner: false, .. } => {
                 "the cluster expects its member, which has lost everything".to_owned()

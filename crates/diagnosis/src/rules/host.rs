@@ -18,7 +18,7 @@ use model::host::{Generation, HostFacts, Installation, OtherEtcd, Space};
 
 /// The state of the unit, as evidence.
 pub(super) fn unit_state(facts: &HostFacts) -> String {
-    if let Some(pod) = facts.managed_pod() {
+    if let Some(pod) = facts.pod_of_kubelet() {
         return pod.describe(facts.unit.runs());
     }
     format!("systemd says: {}", facts.unit.describe())
@@ -139,7 +139,7 @@ pub(super) fn not_startable(observation: &Observation<'_>, node: &HostNode<'_>) 
     }
     if let Some(drop_in) = &facts.service.replaces
         && !unit.ready()
-        && !facts.installation().is_foreign()
+        && facts.supervisor().uses_our_files()
     {
         let finding = Finding::of(host, Cause::ProgramReplaced)
             .because([format!("{drop_in} has `ExecStart=`")])
@@ -159,9 +159,9 @@ pub(super) fn not_startable(observation: &Observation<'_>, node: &HostNode<'_>) 
 /// Whether the host has the unit, the configuration and the release for the next start.
 pub(super) fn has_files(node: &HostNode<'_>) -> bool {
     let HostNode { host, facts, .. } = *node;
-    if facts.installation().is_foreign() {
+    if !facts.supervisor().uses_our_files() {
         let lacks_program = facts.service.started.as_ref().is_some_and(|started| started.program.is_none());
-        return facts.installation().is_read_only() || (facts.unit.is_loaded() && !lacks_program);
+        return facts.supervisor().stays_with_other_tool() || (facts.unit.is_loaded() && !lacks_program);
     }
     // A release in another folder than the inventory's is not observed.
     let folder = facts.generation().and_then(Generation::release_folder);
@@ -188,7 +188,7 @@ pub(super) fn before_next_start(observation: &Observation<'_>, node: &HostNode<'
     if node.member().is_some_and(|member| member.issue.is_some()) {
         return findings;
     }
-    if !facts.unit.is_enabled() && !facts.installation().is_foreign() {
+    if !facts.unit.is_enabled() && facts.supervisor().uses_our_files() {
         let notice =
             Finding::notice(Cause::NotEnabled).on(host).because([format!("the unit is {}", facts.unit.enabled)]);
         findings.push(notice.run([Fix::Start]).if_fix_fails(SEE_ATTEMPT));

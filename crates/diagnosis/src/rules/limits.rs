@@ -58,7 +58,7 @@ pub(super) fn diagnose_open_files(node: &HostNode<'_>) -> Option<Finding> {
         evidence += &format!("; connections from {}: {}", client.address, client.connections);
     }
     let finding = describe_obstacle(node, ProcessFault::OpenFiles { limit }).because([evidence]);
-    if node.facts.installation().awaits_takeover() && limit < OPEN_FILES {
+    if node.facts.awaits_takeover() && limit < OPEN_FILES {
         let effect =
             format!("loses nothing, but takes the members over; etcd-ha's unit allows {OPEN_FILES} open files");
         return Some(finding.choose(Command::TakeOver, effect));

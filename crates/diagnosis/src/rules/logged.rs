@@ -90,9 +90,9 @@ pub(super) fn finding(observation: &Observation<'_>, node: &HostNode<'_>, logged
         Message::NoPermission => {
             let before_error = logged.line.summary.split(": permission denied").next().unwrap_or_default();
             let path = before_error.rsplit(' ').next().filter(|word| word.starts_with('/'));
-            let has_our_unit = !facts.installation().has_other_unit();
+            let has_our_unit = facts.supervisor().starts_by_our_unit();
             let finding = path.map_or(plain, |path| of(Cause::NoPermission { path: path.to_owned(), has_our_unit }));
-            if facts.installation().is_foreign() {
+            if facts.supervisor().forbids_changes_to_files() {
                 return finding.outside("give the file back to the user of the member's unit");
             }
             finding.next(new_files(signature.next))
@@ -119,13 +119,13 @@ pub(super) fn finding(observation: &Observation<'_>, node: &HostNode<'_>, logged
             plain.outside(advice).next([observation.deploy("")])
         }
         Message::BadUnit | Message::NoUser | Message::UnknownFlag
-            if !facts.unit.drop_ins.is_empty() && !facts.installation().is_foreign() =>
+            if !facts.unit.drop_ins.is_empty() && facts.supervisor().uses_our_files() =>
         {
             let advice =
                 format!("if one of the unit's drop-ins causes that ({}), correct it, then:", facts.unit.drop_ins);
             plain.outside(advice).next([observation.exec(host, "systemctl daemon-reload"), observation.deploy("")])
         }
-        Message::NoUser if !facts.installation().is_foreign() => plain.next(new_files(signature.next)),
+        Message::NoUser if facts.supervisor().uses_our_files() => plain.next(new_files(signature.next)),
         _ => plain.next(general_steps(observation, node, signature, has_fix)),
     }
 }
@@ -167,7 +167,7 @@ fn port_taken(observation: &Observation<'_>, node: &HostNode<'_>, finding: Findi
 
 /// The step for a program that etcd's user may not run. `None` if a folder of etcd-ha is closed, since `repair` opens that.
 fn advise_on_closed_program(node: &HostNode<'_>, signature: &Signature) -> Option<Remedy> {
-    let is_taken_over = !node.facts.installation().is_foreign();
+    let is_taken_over = !node.facts.supervisor().forbids_changes_to_files();
     if is_taken_over && !node.facts.path_problems.closed_own_folders.is_empty() {
         return None;
     }
@@ -197,7 +197,7 @@ fn general_steps(
     has_fix: bool,
 ) -> Vec<Remedy> {
     let next = signature.next;
-    if node.facts.installation().is_foreign() {
+    if !node.facts.supervisor().uses_our_files() {
         // The inventory does not describe the files of such a member.
         return vec![Remedy::text(if signature.next_needs_inventory {
             "correct that in the member's own files"

@@ -99,7 +99,10 @@ fn options_guessed(_: &Observation<'_>, node: &HostNode<'_>) -> Option<Finding> 
 
 fn foreign_unit_not_enabled(observation: &Observation<'_>, node: &HostNode<'_>) -> Option<Finding> {
     let unit = &node.facts.unit;
-    if !node.facts.installation().is_foreign() || !unit.ready() || matches!(unit.enabled.as_str(), "enabled" | "") {
+    if !node.facts.supervisor().forbids_changes_to_files()
+        || !unit.ready()
+        || matches!(unit.enabled.as_str(), "enabled" | "")
+    {
         return None;
     }
     let enable = observation.exec(node.host, &format!("systemctl enable {}", node.host.service));

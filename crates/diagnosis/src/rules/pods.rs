@@ -14,7 +14,7 @@ use semver::Version;
 
 /// Reports an API server that a run has stopped, and has not started again although the member is back.
 pub(super) fn diagnose_parked_api_server(observation: &Observation<'_>, node: &HostNode<'_>) -> Option<Finding> {
-    let pod = node.facts.managed_pod()?;
+    let pod = node.facts.pod_of_kubelet()?;
     if pod.api_server != ApiServer::Parked || !node.member().is_some_and(MemberHealth::serves) {
         return None;
     }

@@ -30,7 +30,7 @@ pub(super) fn finding(observation: &Observation<'_>, node: &HostNode<'_>) -> Opt
         return Some(not_managed(observation, node));
     }
     if facts.unit.is_down()
-        && let Some(pod) = facts.managed_pod()
+        && let Some(pod) = facts.pod_of_kubelet()
     {
         if pod.manifest == Manifest::Missing {
             return Some(Finding::of(host, Cause::NotManaged).because([unit_state(facts)]));
@@ -46,7 +46,7 @@ pub(super) fn finding(observation: &Observation<'_>, node: &HostNode<'_>) -> Opt
     let has_only_data =
         |facts: &HostFacts| facts.service.unit_text.is_none() && facts.releases.is_empty() && !facts.unit.runs();
     if facts.installation() == Installation::Retired(RetiredBy::Destroy)
-        || (!facts.installation().is_foreign() && cluster.observed().all(|(_, facts)| has_only_data(facts)))
+        || (facts.supervisor().uses_our_files() && cluster.observed().all(|(_, facts)| has_only_data(facts)))
     {
         return Some(
             Finding::of(host, Cause::OnlyDataLeft).choose(Command::DEPLOY, "sets the cluster up again with that data"),
@@ -101,7 +101,7 @@ pub(super) fn finding(observation: &Observation<'_>, node: &HostNode<'_>) -> Opt
                 .map_or(Cause::NotServing(issue.clone()), |bytes| Cause::ReceivingSnapshot { bytes });
             let mut finding = Finding::of(host, cause).because([unit_state(facts)]);
             // Another tool's unit may pause for long before it restarts a process that was killed.
-            if facts.unit.crashed() && facts.installation().is_foreign() {
+            if facts.unit.crashed() && facts.supervisor().forbids_changes_to_files() {
                 finding = finding.run([Fix::Start]);
             }
             if matches!(finding.cause, Cause::NotServing(_)) {
@@ -159,10 +159,11 @@ fn crashing(node: &HostNode<'_>) -> Finding {
         fixes.retain(|fix| *fix != Fix::RestoreFiles);
     }
     // The cause may be gone since systemd gave up, and a start needs no takeover.
-    if facts.unconfirmed().is_none() && (facts.unit.active == "failed" || facts.installation().is_foreign()) {
+    if facts.unconfirmed().is_none() && (facts.unit.active == "failed" || facts.supervisor().forbids_changes_to_files())
+    {
         fixes.insert(0, Fix::Start);
     }
-    if host.is_pod() {
+    if !host.supervisor().uses_systemd() {
         return Finding::of(host, Cause::Crashing).because([unit_state(facts)]).run(fixes).if_fix_fails(see_logs(node));
     }
     let finding = Finding::of(host, Cause::Crashing)

@@ -149,7 +149,7 @@ fn obstacles_to_restore(observation: &Observation<'_>) -> Vec<Finding> {
 fn has_unadopted_etcd(facts: &HostFacts) -> bool {
     let has_unit = facts.unit.ready() && facts.running_generation().is_none();
     let has_ports = facts.neighbours.process.is_some() && !facts.network.listening.is_empty();
-    !facts.installation().is_foreign() && facts.config.environment.is_none() && (has_unit || has_ports)
+    facts.supervisor().uses_our_files() && facts.config.environment.is_none() && (has_unit || has_ports)
 }
 
 /// The finding if the inventory was written by hand for a cluster that runs already.

@@ -155,7 +155,7 @@ fn no_time_marks(node: &HostNode<'_>) -> Option<Finding> {
     if !node.cluster.inventory.backup.rewind
         || !facts.unit.ready()
         || facts.backups.notes_marks
-        || facts.installation().is_foreign()
+        || facts.supervisor().forbids_changes_to_files()
     {
         return None;
     }

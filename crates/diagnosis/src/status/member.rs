@@ -193,7 +193,7 @@ fn listed_role(health: Option<&ClusterHealth>, id: Option<MemberId>) -> &'static
 fn state_for(cause: &Cause, facts: Option<&HostFacts>) -> Option<MemberState> {
     Some(match cause {
         Cause::NotSetUp | Cause::NotJoinedYet | Cause::UnitMissing | Cause::OnlyDataLeft
-            if !facts?.installation().is_foreign() =>
+            if facts?.supervisor().uses_our_files() =>
         {
             MemberState::NotDeployed
         }

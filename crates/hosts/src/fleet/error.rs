@@ -8,7 +8,7 @@ use crate::host::{HostError, access_after};
 use common::error::{ExitStatus, Explain};
 use common::words::ValueProblem;
 use diagnosis::cause::{Cause, Obstacle};
-use diagnosis::refusal::{Refusal, RestoreObstacle};
+use diagnosis::refusal::{RecoveryObstacle, Refusal, RestoreObstacle, RotationObstacle};
 use etcd::api::CallError;
 use etcd::snapshot::SnapshotError;
 use model::cluster::Reason;
@@ -21,7 +21,8 @@ use std::sync::Arc;
 use storage::StorageError;
 
 /// Why a task failed. The engine adds the host and the task.
-#[derive(Debug, thiserror::Error)]
+#[derive(Debug, thiserror::Error, strum::IntoStaticStr)]
+#[strum(serialize_all = "kebab-case", prefix = "task.")]
 #[allow(missing_docs, reason = "the messages say it")]
 pub enum TaskError {
     #[error(transparent)]
@@ -229,6 +230,18 @@ impl From<Obstacle> for TaskError {
     }
 }
 
+impl From<RecoveryObstacle> for TaskError {
+    fn from(obstacle: RecoveryObstacle) -> Self {
+        Self::refused(obstacle)
+    }
+}
+
+impl From<RotationObstacle> for TaskError {
+    fn from(obstacle: RotationObstacle) -> Self {
+        Self::refused(obstacle)
+    }
+}
+
 impl From<Vec<BootstrapError>> for TaskError {
     fn from(errors: Vec<BootstrapError>) -> Self {
         let steps = errors.first().map(|first| Refusal::from(first.clone()).steps).unwrap_or_default();
@@ -258,6 +271,20 @@ impl From<common::error::NewerFormat> for TaskError {
 }
 
 impl Explain for TaskError {
+    fn kind(&self) -> &'static str {
+        match self {
+            Self::Host(error) => error.kind(),
+            Self::Pki(error) => error.kind(),
+            Self::Passphrase(error) => error.kind(),
+            Self::Release(error) => error.kind(),
+            Self::Storage(error) => error.kind(),
+            Self::Turn(error) => error.kind(),
+            Self::Refused(refusal) => refusal.kind(),
+            Self::Problems { .. } | Self::Interrupted => self.exit().kind(),
+            other => other.into(),
+        }
+    }
+
     fn hint(&self) -> Option<String> {
         match self {
             Self::Host(error) => error.hint(),

@@ -1,6 +1,6 @@
 //! The hosts of a run, their members, and the files on the controller.
 //!
-//! [`Fleet`] owns the caches of a pass. A function takes the parts of it that it uses. It takes the whole fleet only if it
+//! [`Fleet`] owns the caches of a pass. A function takes the parts of it that it uses, or a [`HostHandle`]. It takes the whole fleet only if it
 //! uses most parts, or makes a change that outdates the caches.
 
 mod certificates;
@@ -11,6 +11,7 @@ mod error;
 mod events;
 mod facts;
 mod health;
+mod host_handle;
 mod journals;
 mod members;
 mod options;
@@ -52,6 +53,7 @@ pub use health::left_out::write_left_out_hosts;
 pub use health::quorum::find_hosts_in_quorum;
 pub use health::starting::wait_for_starting_members;
 pub use health::verdict::Depth;
+pub use host_handle::HostHandle;
 pub use journals::excerpt::{Excerpt, read_log_excerpts};
 pub use journals::why::{find_cause_in_journals, read_close_up};
 pub use members::client_addresses::list_connected_clients;

@@ -7,7 +7,8 @@ use model::host::{BECOME_ROOT, HostAccess, LockHolder};
 use ssh::{ErrorKind, SshError};
 
 /// An error on a host.
-#[derive(Debug, thiserror::Error)]
+#[derive(Debug, thiserror::Error, strum::IntoStaticStr)]
+#[strum(serialize_all = "kebab-case", prefix = "host.")]
 #[allow(missing_docs, reason = "the messages say it")]
 pub enum HostError {
     #[error("host `{host}`")]
@@ -151,6 +152,13 @@ fn find_user_named_by_cloud_init(output: &str) -> Option<&str> {
 }
 
 impl Explain for HostError {
+    fn kind(&self) -> &'static str {
+        match self {
+            Self::Ssh { source, .. } => source.kind(),
+            other => other.into(),
+        }
+    }
+
     fn hint(&self) -> Option<String> {
         match self {
             Self::Ssh { source, .. } => source.hint(),

@@ -138,7 +138,7 @@ impl Connection {
     /// The host cannot be reached, or scripts cannot become root.
     pub async fn journal(&self, host: &Host, part: &Part, patience: Duration) -> Result<Journal, HostError> {
         let unit = HostLayout::of(host).unit;
-        let may_be_pod = host.is_read_only() || host.is_pod();
+        let may_be_pod = host.supervisor().stays_with_other_tool();
         let pod = if may_be_pod { pod_script(&unit, part) } else { String::new() };
         let stream = self.stream(WHAT, &(pod + &script(&unit, part))).await?;
         let (lines, read) = Default::default();

@@ -6,8 +6,8 @@ use super::scripts::{
 };
 use common::script::ScriptSection;
 use model::desired::addresses::own_address;
-use model::host::{HostLayout, LAYOUT1_MARK, MARK, run_own};
-use model::inventory::{Host, Supervisor};
+use model::host::{HostLayout, LAYOUT1_MARK, MARK, Supervisor, run_own};
+use model::inventory::Host;
 use std::sync::LazyLock;
 
 /// `require_visible PATH`: for a script that takes a missing file for an answer, and may run without root.
@@ -89,8 +89,8 @@ fn assemble_member_script(host: &Host, steps: MemberSection, creates_config: boo
         peer_port: &host.peer_port,
     };
     let supervisor_functions = match host.supervisor() {
-        Supervisor::Unit => MemberSection::empty(),
-        Supervisor::StaticPod => build_pod_functions(&layout, host.peer_port),
+        Supervisor::OwnUnit | Supervisor::OtherUnit(_) => MemberSection::empty(),
+        Supervisor::Kubelet => build_pod_functions(&layout, host.peer_port),
     };
     script.followed_by(enter_config.followed_by(supervisor_functions).followed_by(steps))
 }

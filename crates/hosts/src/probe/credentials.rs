@@ -26,9 +26,7 @@ impl ProbeCredentials {
         }
         let no_staged_generation = None;
         let loads = observed_hosts.iter().map(async |(host, _)| {
-            let access =
-                load_peer_access(&fleet.controller, &fleet.connections, &fleet.facts_cache, host, no_staged_generation)
-                    .await?;
+            let access = load_peer_access(&fleet.controller, fleet.at(host), no_staged_generation).await?;
             Some((host.name.clone(), access))
         });
         Self { admin, peers: Some(join_all(loads).await.into_iter().flatten().collect()) }

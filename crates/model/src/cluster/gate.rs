@@ -236,23 +236,32 @@ fn may_take_down(scene: &GateInput<'_>, host: &str, margin: Margin, target_healt
         // All others are healthy, so there are two voters. With three, two would remain.
         return Gate::Refuse { reason: Closed::TwoMembers(margin), fix: Some(FirstStep::StopBoth) };
     }
+    wait_for_lagging_member(scene, host, down).unwrap_or(Gate::Go(margin))
+}
+
+/// Waits if another member than that of `host` answers, but has not caught up or finished its start.
+fn wait_for_lagging_member(scene: &GateInput<'_>, host: &str, is_down: bool) -> Option<Gate> {
+    let health = scene.health;
     for (probe, report) in health.reports().filter(|(probe, _)| probe.host != host) {
         let (name, status) = (&probe.host, &report.status);
         // A member without a leader cannot catch up, and the quorum includes neither it nor the one to be repaired.
-        if down && status.leader.is_none() {
+        if is_down && status.leader.is_none() {
             continue;
         }
         // Before its first entries, etcd 3.4 reports no applied index.
         let lag = health.front().saturating_sub(status.applied_index.min(status.raft_index));
         if lag > MAX_LAG {
-            return Gate::Wait(format!("member `{name}` catches up: {lag} raft entries behind"));
+            return Some(Gate::Wait(format!("member `{name}` catches up: {lag} raft entries behind")));
         }
         // systemd does not consider it started yet, and may still restart it.
         if let Some(process) = scene.processes.get(name).filter(|process| !process.unit.ready()) {
-            return Gate::Wait(format!("member `{name}` answers, but its unit is still {}", process.unit.describe()));
+            return Some(Gate::Wait(format!(
+                "member `{name}` answers, but its unit is still {}",
+                process.unit.describe()
+            )));
         }
     }
-    Gate::Go(margin)
+    None
 }
 
 /// Refuses a change after which a member with wrong data could lead, or send its data to another one. Such a member may leave or

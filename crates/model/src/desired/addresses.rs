@@ -112,7 +112,7 @@ pub fn listening_for_peers(host: &Host, facts: &HostFacts) -> Vec<IpAddr> {
         return listening(&Host { address, listen: Vec::new(), extra_names: Vec::new(), ..host.clone() }, facts);
     }
     // An entry in `extra_names` can make a member listen on all addresses. That must not widen the peer port of a deployed member.
-    let is_deployed_by_us = !facts.installation().is_foreign();
+    let is_deployed_by_us = facts.supervisor().uses_our_files();
     if is_deployed_by_us && has_peer_port_on_single_addresses(facts) {
         return listening(&Host { extra_names: Vec::new(), ..host.clone() }, facts);
     }

@@ -27,7 +27,7 @@ pub struct BackupJob {
 
 /// Returns the shell code with which each run of a pod's backup job follows kubeadm's upgrades. Empty for a member with a unit.
 fn build_preparation_for_pod(host: &Host) -> String {
-    if !host.is_pod() {
+    if !host.supervisor().has_programs_in_image() {
         return String::new();
     }
     let layout = HostLayout::of(host);
@@ -107,7 +107,7 @@ impl BackupJob {
         let (settings, layout) = (&inventory.backup, HostLayout::of(host));
         let (job, cluster, schedule) =
             (layout.backup_folder(), &inventory.cluster, settings.schedule.as_deref().unwrap_or_default());
-        let active = if host.is_pod() { layout.pod_folder() } else { layout.active() };
+        let active = if host.supervisor().has_programs_in_image() { layout.pod_folder() } else { layout.active() };
         let client =
             if settings.client_of_job().is_some() { format!("{job}/client") } else { format!("{active}/ssl/server") };
         // A path has no spaces.

@@ -205,7 +205,7 @@ pub(super) fn name_suffix<'a>(digests: impl Iterator<Item = &'a str>, environmen
 /// Describes the certificates that the host's member could keep. Those of another tool's installation do not count.
 #[must_use]
 pub fn describe_holding(host: &Host, facts: &HostFacts) -> Holding {
-    if facts.installation().is_foreign() || CertificateFile::active(host, facts).is_none() {
+    if !facts.supervisor().uses_our_files() || CertificateFile::active(host, facts).is_none() {
         return Holding::Nothing;
     }
     let leaving_certificates = facts.tls.pki_record.list_leaving_certificates();

@@ -19,11 +19,11 @@ pub fn deployed_entry(host: &Host, facts: &HostFacts) -> Option<Host> {
 /// the inventory, which describe the host as it is now. New names reach only the certificates.
 #[must_use]
 pub fn as_deployed(host: &Host, facts: &HostFacts) -> Option<Host> {
-    if facts.installation().is_foreign() && facts.config.environment.as_deref().is_some_and(is_ours) {
+    if !facts.supervisor().uses_our_files() && facts.config.environment.as_deref().is_some_and(is_ours) {
         // The inventory is the only description of its options in our terms.
         let Tls { clients, peers, .. } = served(&present_options(facts)?, &host.tls)?;
         let mut deployed = Host { tls: Tls { clients, peers, ..host.tls.clone() }, ..host.clone() };
-        if let Some(pod) = facts.managed_pod() {
+        if let Some(pod) = facts.pod_of_kubelet() {
             // A pod keeps the quota of its manifest, whatever the inventory says.
             deployed.settings.remove(QUOTA_OPTION);
             deployed.settings.extend(pod.flag(QUOTA_OPTION).map(|bytes| (QUOTA_OPTION.to_owned(), bytes.to_owned())));

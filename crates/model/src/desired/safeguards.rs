@@ -28,7 +28,7 @@ impl Safeguards {
     /// Those in the host's active files. `None` if the host has no files for a member.
     #[must_use]
     pub fn on_host(facts: &HostFacts) -> Option<Self> {
-        if facts.installation().is_foreign() || facts.installation() == Installation::Layout1 {
+        if !facts.supervisor().uses_our_files() || facts.installation() == Installation::Layout1 {
             return Some(Self::default());
         }
         facts.config.environment.as_deref().map(Self::in_environment)

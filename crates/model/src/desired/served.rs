@@ -81,7 +81,7 @@ pub fn as_served(host: &Host, facts: &HostFacts) -> Host {
         running.client_port = first.port();
     }
     // A fenced member has its own address, and the inventory describes one that others have started.
-    if facts.restores.fenced || facts.installation().awaits_takeover() {
+    if facts.restores.fenced || facts.awaits_takeover() {
         return running;
     }
     if let Some(url) = urls(&options, "listen-peer-urls").first() {

@@ -12,7 +12,7 @@ use std::net::IpAddr;
 
 /// `None` if the host has no environment file of this layout.
 pub(super) fn read_files(host: &Host, facts: &HostFacts) -> Option<Host> {
-    if facts.installation() == Installation::Layout1 || facts.installation().is_foreign() {
+    if facts.installation() == Installation::Layout1 || !facts.supervisor().uses_our_files() {
         return None;
     }
     let environment = facts.config.environment.as_deref().filter(|text| is_ours(text))?;

@@ -20,7 +20,7 @@ pub use limits::{ConnectionCount, Limits, OomKill};
 pub use machine::{Login, Package, Programs, Selinux, System};
 pub use network::Network;
 pub use runtime::{Runtime, Suspension};
-pub use service::{Neighbours, OtherEtcd, Process, Service, UnitOwner};
+pub use service::{Neighbours, OtherEtcd, Process, Service};
 
 use crate::host::{FOUND, HostFirewall, SpecState, UnitState};
 use semver::Version;
@@ -89,7 +89,7 @@ impl HostFacts {
     /// What the host has recorded about its active files.
     #[must_use]
     pub fn spec_state(&self) -> Option<&SpecState> {
-        if self.installation().is_foreign() {
+        if !self.supervisor().uses_our_files() {
             return None;
         }
         self.config.specs.as_ref()?.state_of(self.config.active.as_ref()?)

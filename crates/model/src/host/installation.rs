@@ -1,8 +1,8 @@
-//! How etcd got onto a host. That decides what can be done there.
+//! Which files of etcd a host has.
 
 use super::layout::{FOUND, LAYOUT1_MARK, USER};
-use crate::host::facts::{KeptDisk, UnitOwner};
-use crate::host::{HostFacts, StaticPod, digest_of};
+use crate::host::facts::KeptDisk;
+use crate::host::{HostFacts, OtherUnit, StaticPod, Supervisor, digest_of};
 use crate::inventory::Host;
 use semver::Version;
 
@@ -13,18 +13,12 @@ pub enum Installation {
     Ours,
     /// The next start uses files that the first release wrote.
     Layout1,
-    /// Something else starts the adopted member.
-    Foreign {
-        runs: bool,
-    },
+    /// Another tool has written the files of the adopted member.
+    OfOtherTool,
     /// The next start is by our unit, but the process is still the one that something else has started.
     TakingOver,
     /// The member was taken over, but something has written another unit since then.
     Rewritten,
-    /// Something else keeps managing the adopted member, such as the kubelet.
-    ReadOnly {
-        runs: bool,
-    },
     /// The member must not start again, and no other unit has taken the place of ours.
     Retired(RetiredBy),
 }
@@ -37,48 +31,37 @@ pub enum RetiredBy {
     Destroy,
 }
 
-impl Installation {
-    pub fn is_read_only(self) -> bool {
-        matches!(self, Self::ReadOnly { .. })
+impl HostFacts {
+    #[must_use]
+    pub fn supervisor(&self) -> Supervisor {
+        self.service.supervisor
     }
 
     /// Whether something else has started the member's process, and would start the next one.
-    pub fn runs_foreign(self) -> bool {
-        matches!(self, Self::Foreign { runs: true } | Self::ReadOnly { runs: true })
-    }
-
     #[must_use]
-    pub fn is_foreign(self) -> bool {
-        matches!(self, Self::Foreign { .. } | Self::ReadOnly { .. })
-    }
-
-    /// Whether the next start is by a unit that is not ours.
-    #[must_use]
-    pub fn has_other_unit(self) -> bool {
-        matches!(self, Self::Foreign { .. } | Self::ReadOnly { .. } | Self::Rewritten)
+    pub fn runs_as_found(&self) -> bool {
+        self.installation() == Installation::OfOtherTool && self.running_generation() == Some(digest_of(FOUND))
     }
 
     /// Whether the member lacks its takeover, or the restart that completes it.
     #[must_use]
-    pub fn awaits_takeover(self) -> bool {
-        matches!(self, Self::Foreign { .. } | Self::ReadOnly { .. } | Self::TakingOver)
+    pub fn awaits_takeover(&self) -> bool {
+        matches!(self.installation(), Installation::OfOtherTool | Installation::TakingOver)
     }
-}
 
-impl HostFacts {
     /// The member's static pod, if the inventory lets etcd-ha stop and start it.
     #[must_use]
-    pub fn managed_pod(&self) -> Option<&StaticPod> {
-        if self.service.unit_owner != UnitOwner::Kubelet {
-            return None;
+    pub fn pod_of_kubelet(&self) -> Option<&StaticPod> {
+        match self.supervisor() {
+            Supervisor::Kubelet => self.service.pod.as_deref(),
+            Supervisor::OwnUnit | Supervisor::OtherUnit(_) => None,
         }
-        self.service.pod.as_deref()
     }
 
     /// The version of etcd in that pod: what its process says, or else the tag of its image.
     #[must_use]
     pub fn version_of_pod(&self) -> Option<&Version> {
-        let pod = self.managed_pod()?;
+        let pod = self.pod_of_kubelet()?;
         let running = self.service.started.as_ref().and_then(|started| started.version.as_ref());
         running.or(pod.version.as_ref())
     }
@@ -87,7 +70,7 @@ impl HostFacts {
     /// For a pod, the owner of the data folder says nothing: hardening guides give only that folder to `etcd`.
     #[must_use]
     pub fn data_user(&self, host: &Host) -> String {
-        if let Some(pod) = self.managed_pod() {
+        if let Some(pod) = self.pod_of_kubelet() {
             return pod.user();
         }
         if let Some(disk) = self.kept_disk() {
@@ -95,7 +78,7 @@ impl HostFacts {
         }
         let owns_folder =
             self.files.get(&host.paths.data).is_some_and(|data| data.owner.starts_with(&format!("{USER}:")));
-        if !self.installation().has_other_unit()
+        if self.supervisor().starts_by_our_unit()
             || !(self.has_wal() || self.data_files.lacks_wal())
             || (owns_folder && self.path_problems.not_owned.is_none())
         {
@@ -116,14 +99,14 @@ impl HostFacts {
 
     #[must_use]
     pub fn installation(&self) -> Installation {
-        let runs = self.running_generation() == Some(digest_of(FOUND));
-        match self.service.unit_owner {
-            UnitOwner::Foreign => return Installation::Foreign { runs },
-            UnitOwner::ReadOnly | UnitOwner::Kubelet => return Installation::ReadOnly { runs },
-            UnitOwner::Rewritten => return Installation::Rewritten,
-            UnitOwner::Ours => {}
+        match self.supervisor() {
+            Supervisor::OtherUnit(OtherUnit::Adopted | OtherUnit::ReadOnly) | Supervisor::Kubelet => {
+                return Installation::OfOtherTool;
+            }
+            Supervisor::OtherUnit(OtherUnit::InPlaceOfOurs) => return Installation::Rewritten,
+            Supervisor::OwnUnit => {}
         }
-        if runs {
+        if self.running_generation() == Some(digest_of(FOUND)) {
             Installation::TakingOver
         } else if self.config.environment.as_deref().is_some_and(|text| text.starts_with(LAYOUT1_MARK)) {
             Installation::Layout1
@@ -152,7 +135,7 @@ mod tests {
                 let folder = format!("stat {0}|directory|700|{owner}|{owner}|60|0|'{0}'", host.paths.data);
                 let mut facts = HostFacts::of(folder.as_bytes());
                 assert!(facts.files.contains_key(&host.paths.data));
-                facts.service.unit_owner = UnitOwner::Kubelet;
+                facts.service.supervisor = Supervisor::Kubelet;
                 facts.service.pod = Some(Box::new(StaticPod { user_id, ..StaticPod::default() }));
                 assert_eq!(facts.data_user(host), user, "a folder of {owner}");
             }
@@ -162,18 +145,18 @@ mod tests {
     #[test]
     fn a_foreign_unit_counts_more_than_a_retirement() {
         let table = [
-            ("", UnitOwner::Ours, Installation::None),
-            ("environment eA==", UnitOwner::Ours, Installation::Ours),
-            ("environment eA==\nretired /mark", UnitOwner::Ours, Installation::Retired(RetiredBy::Cluster)),
-            ("old-data\nunit UnitFileState=disabled", UnitOwner::Ours, Installation::Retired(RetiredBy::Cluster)),
-            ("retired /mark\ndestroyed yes", UnitOwner::Ours, Installation::Retired(RetiredBy::Destroy)),
-            ("retired /mark", UnitOwner::Foreign, Installation::Foreign { runs: false }),
-            ("", UnitOwner::ReadOnly, Installation::ReadOnly { runs: false }),
-            ("environment eA==", UnitOwner::Rewritten, Installation::Rewritten),
+            ("", Supervisor::OwnUnit, Installation::None),
+            ("environment eA==", Supervisor::OwnUnit, Installation::Ours),
+            ("environment eA==\nretired /mark", Supervisor::OwnUnit, Installation::Retired(RetiredBy::Cluster)),
+            ("old-data\nunit UnitFileState=disabled", Supervisor::OwnUnit, Installation::Retired(RetiredBy::Cluster)),
+            ("retired /mark\ndestroyed yes", Supervisor::OwnUnit, Installation::Retired(RetiredBy::Destroy)),
+            ("retired /mark", Supervisor::OtherUnit(OtherUnit::Adopted), Installation::OfOtherTool),
+            ("", Supervisor::OtherUnit(OtherUnit::ReadOnly), Installation::OfOtherTool),
+            ("environment eA==", Supervisor::OtherUnit(OtherUnit::InPlaceOfOurs), Installation::Rewritten),
         ];
         for (answer, owner, expected) in table {
             let mut facts = HostFacts::of(answer.as_bytes());
-            facts.service.unit_owner = owner;
+            facts.service.supervisor = owner;
             assert_eq!(facts.installation(), expected, "{answer}");
         }
     }

@@ -27,6 +27,7 @@ mod script;
 mod spec_record;
 mod start_block;
 mod started;
+mod supervisor;
 mod unit;
 
 pub use abilities::Inabilities;
@@ -64,4 +65,5 @@ pub use script::{
 pub use spec_record::{Deploy, Deployed, FormerNames, SPEC_RECORD, SpecRecord, SpecState, Undo};
 pub use start_block::{BOOT_CHECK_DROP_IN, StartBlock};
 pub use started::{CertificateSource, Started, decode};
+pub use supervisor::{OtherUnit, Supervisor};
 pub use unit::{UnitState, units_in};

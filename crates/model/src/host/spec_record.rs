@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-pub const SPEC_RECORD: StoredFormat = StoredFormat { name: "a record of deployed settings", version: 1 };
+pub const SPEC_RECORD: StoredFormat = StoredFormat { name: "a record of deployed settings", version: 2 };
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SpecRecord {
@@ -99,11 +99,12 @@ impl SpecRecord {
     pub fn read(text: &str) -> Self {
         let value: serde_json::Value = serde_json::from_str(text).unwrap_or_default();
         let format = value["format"].as_u64().unwrap_or_default();
+        let is_known_format = (1..=SPEC_RECORD.version).contains(&format);
         let is_valid = |state: &SpecState| {
             state.deployed.spec.is_valid() && state.previous().is_none_or(|previous| previous.spec.is_valid())
         };
         match serde_json::from_value::<Self>(value) {
-            Ok(record) if format == SPEC_RECORD.version && record.states.iter().all(is_valid) => record,
+            Ok(record) if is_known_format && record.states.iter().all(is_valid) => Self::new(record.states),
             _ => Self { format, states: Vec::new() },
         }
     }

@@ -101,52 +101,6 @@ impl DeclaredClient {
     pub fn common_name(&self) -> &str {
         if self.uses_gateway { "" } else { &self.user }
     }
-
-    /// Describes the entry without its secret, such as `read /shared/, write /shop/, password`.
-    #[must_use]
-    pub fn summarize(&self) -> String {
-        if self.is_absent {
-            return "absent".to_owned();
-        }
-        let mut parts = Vec::new();
-        if self.user != self.name {
-            parts.push(format!("user {}", self.user));
-        }
-        if self.kind == ClientKind::Kubernetes {
-            parts.push("all rights".to_owned());
-        } else if let Some(mode) = self.all_keys {
-            parts.push(if mode == Mode::Read { "read all keys" } else { "write all keys" }.to_owned());
-        } else if self.prefixes.is_empty() {
-            parts.push("no rights".to_owned());
-        }
-        for (prefix, mode) in &self.prefixes {
-            let verb = if *mode == Mode::Read { "read" } else { "write" };
-            parts.push(format!("{verb} {prefix}"));
-        }
-        if self.password.is_some() {
-            parts.push("password".to_owned());
-        }
-        parts.join(", ")
-    }
-
-    /// Whether the entry with this [summary](Self::summarize) has a `password`.
-    #[must_use]
-    pub fn has_password_in_summary(summary: &str) -> bool {
-        summary.ends_with(", password")
-    }
-
-    /// Returns the user of the entry `name` from its [summary](Self::summarize), which is all that the hosts store of an entry.
-    /// `None` if the entry removes its user.
-    #[must_use]
-    pub fn find_user_in_summary<'a>(name: &'a str, summary: &'a str) -> Option<&'a str> {
-        if summary == "absent" {
-            return None;
-        }
-        match summary.strip_prefix("user ") {
-            Some(rest) => rest.split(", ").next(),
-            None => Some(name),
-        }
-    }
 }
 
 /// Whether all members take the common name of a client's certificate for its user.

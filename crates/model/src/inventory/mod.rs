@@ -29,13 +29,13 @@ pub use edit_hosts::{
 };
 pub use model::{
     Adopted, Become, ClientNetworks, Confirm, Firewall, Hardening, Host, Inventory, Metrics, Paths, ROOT, Source,
-    Supervisor, WHY_NOT_ROOT,
+    WHY_NOT_ROOT,
 };
 pub use rules::{is_extra_name, is_loopback, is_unit_line};
 pub use safeguards::{SafeguardGoal, Safeguards};
 pub use schema::build_usual_schema;
 pub use select::{NoSuchHost, advise_inventory_flag};
-pub use spec::{KeyChange, MemberSpec, SharedSpec, Treatment};
+pub use spec::{ClientSpec, KeyChange, MemberSpec, SharedSpec, Treatment};
 pub use spellings::json_schema;
 pub use starter::{NewHost, SCHEMA_FILE, scalar, starter, starter_for};
 pub use tls::{CertificateFiles, ClientCertificates, ClientSchemes, PeerScheme, Tls};

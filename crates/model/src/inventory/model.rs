@@ -3,6 +3,7 @@
 use super::backup::BackupSettings;
 use super::safeguards::SafeguardGoal;
 use super::tls::Tls;
+use crate::host::{OtherUnit, Supervisor};
 use etcd::identity::ClusterId;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -146,16 +147,6 @@ pub struct Adopted {
     pub supervisor: Supervisor,
 }
 
-/// The way in which etcd-ha stops and starts a member.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub enum Supervisor {
-    /// Through systemd.
-    #[default]
-    Unit,
-    /// By moving the manifest that kubeadm has written for the kubelet.
-    StaticPod,
-}
-
 impl Inventory {
     /// The warning for a new inventory or a new cluster with only one member. Later runs do not repeat it.
     #[must_use]
@@ -196,7 +187,7 @@ impl Inventory {
     /// Whether etcd-ha stops and starts the members as static pods of kubeadm.
     #[must_use]
     pub fn has_pods(&self) -> bool {
-        self.hosts.iter().any(Host::is_pod)
+        self.hosts.iter().any(|host| host.supervisor() == Supervisor::Kubelet)
     }
 
     /// Whether etcd-ha issues the certificates of all members.
@@ -224,22 +215,21 @@ impl Host {
         self.adopted.is_some() || self.settings.contains_key("enable-v2")
     }
 
+    /// What runs the member after a deploy. An adopted member has our unit then.
     #[must_use]
     pub fn supervisor(&self) -> Supervisor {
-        self.adopted.map_or(Supervisor::Unit, |adopted| adopted.supervisor)
-    }
-
-    /// Whether etcd-ha stops and starts the member as a static pod of kubeadm.
-    #[must_use]
-    pub fn is_pod(&self) -> bool {
-        self.supervisor() == Supervisor::StaticPod
+        match self.adopted {
+            Some(adopted) if adopted.read_only => Supervisor::OtherUnit(OtherUnit::ReadOnly),
+            Some(adopted) => adopted.supervisor,
+            None => Supervisor::OwnUnit,
+        }
     }
 
     /// Whether the member is a static pod of kubeadm. For one that etcd-ha only reads, the place of its CA certificate shows that.
     #[must_use]
     pub fn is_of_kubeadm(&self) -> bool {
         let has_ca_of_kubeadm = self.tls.files.as_ref().is_some_and(|files| files.ca.ends_with("/pki/etcd/ca.crt"));
-        self.is_pod() || (self.is_read_only() && has_ca_of_kubeadm)
+        self.supervisor().gets_files_from_kubeadm() || (self.is_read_only() && has_ca_of_kubeadm)
     }
 
     /// The file to which a member logs, if nothing goes to the journal.

@@ -3,7 +3,7 @@
 use super::declared::DECLARED;
 use crate::cluster::Cluster;
 use crate::host::{SpecState, Undo};
-use crate::inventory::{DeclaredClient, Inventory, scalar};
+use crate::inventory::{Inventory, scalar};
 use etcd::users::{UserTable, marker_of};
 use pki::ClientName;
 use std::collections::{BTreeMap, BTreeSet};
@@ -43,8 +43,8 @@ pub fn may_have_declared_users(cluster: &Cluster<'_>) -> bool {
 pub fn list_recorded_entries(cluster: &Cluster<'_>) -> BTreeMap<String, String> {
     let mut names_by_user = BTreeMap::new();
     for state in list_spec_states(cluster) {
-        for (name, summary) in &state.deployed.spec.shared.clients {
-            if let Some(user) = DeclaredClient::find_user_in_summary(name, summary) {
+        for (name, client) in &state.deployed.spec.shared.clients {
+            if let Some(user) = client.find_user(name) {
                 names_by_user.insert(user.to_owned(), name.clone());
             }
         }
@@ -57,9 +57,9 @@ pub fn list_recorded_entries(cluster: &Cluster<'_>) -> BTreeMap<String, String> 
 pub(super) fn list_recorded_passwords(cluster: &Cluster<'_>) -> BTreeSet<String> {
     let mut users = BTreeSet::new();
     for record in list_spec_states(cluster).flat_map(|state| state.previous().into_iter().chain([&state.deployed])) {
-        for (name, summary) in &record.spec.shared.clients {
-            if DeclaredClient::has_password_in_summary(summary) {
-                users.extend(DeclaredClient::find_user_in_summary(name, summary).map(str::to_owned));
+        for (name, client) in &record.spec.shared.clients {
+            if client.has_password {
+                users.extend(client.find_user(name).map(str::to_owned));
             }
         }
     }

@@ -1,5 +1,5 @@
 use super::*;
-use crate::inventory::{DeclaredClient, Inventory};
+use crate::inventory::{ClientSpec, Inventory};
 use etcd::rights::{Extent, Mode, Permission};
 use etcd::users::{AuthRequest, ROOT};
 use proptest::prelude::*;
@@ -152,8 +152,8 @@ fn a_user_without_markers_gets_them_only_with_another_change() {
     table.roles.retain(|role, _| !role.starts_with(etcd::users::MARKER_START));
     assert_eq!(plan_for(&table, entry), UserPlan::starting_from(&table));
 
-    let summary = parse(&format!("clients: {{ {entry} }}")).unwrap().users.clients[0].summarize();
-    assert!(DeclaredClient::has_password_in_summary(&summary));
+    let inventory = parse(&format!("clients: {{ {entry} }}")).unwrap();
+    assert!(ClientSpec::of(&inventory.users.clients[0]).has_password);
     let plan_with_record = |table: UserTable| {
         let survey = UserSurvey { table, ..UserSurvey::default() };
         plan_declared_users(&parse("clients: { shop: {} }").unwrap(), &survey, &["shop".to_owned()].into())
@@ -183,8 +183,8 @@ fn the_printed_lines_remove_each_user_whose_entry_is_lost() {
     ] {
         let mut records = BTreeMap::new();
         for client in parse(&format!("clients: {{ {deployed} }}")).unwrap().users.clients {
-            let summary = client.summarize();
-            let user = DeclaredClient::find_user_in_summary(&client.name, &summary);
+            let spec = ClientSpec::of(&client);
+            let user = spec.find_user(&client.name);
             records.extend(user.map(|user| (user.to_owned(), client.name.clone())));
         }
         let mut table = plan_for(&UserTable::default(), deployed).table;
@@ -261,5 +261,28 @@ fn a_wrong_entry_is_refused_with_its_place() {
     ] {
         let error = parse(sections).unwrap_err();
         assert!(error.contains(&format!(":3:{column}")) && error.contains(words), "{sections}: {error}");
+    }
+}
+
+#[test]
+fn a_stored_entry_of_either_format_equals_its_declaration() {
+    let read = |stored: serde_json::Value| {
+        let inventory = parse("").unwrap();
+        let mut spec = serde_json::to_value(crate::inventory::MemberSpec::of(&inventory, &inventory.hosts[0])).unwrap();
+        spec["clients"] = serde_json::json!({ "shop": stored });
+        serde_json::from_value::<crate::inventory::MemberSpec>(spec).unwrap().shared.clients["shop"].clone()
+    };
+    for (entry, format_1) in [
+        ("{}", "no rights"),
+        ("{ absent: true, user: web }", "absent"),
+        ("{ user: web, password: { file: p } }", "user web, no rights, password"),
+        ("{ kind: kubernetes, user: api }", "user api, all rights"),
+        ("{ read: [/shared/], write: [/shop/], password: { file: p } }", "read /shared/, write /shop/, password"),
+        (r#"{ write: ["/a, user b/", /c/] }"#, "write /a, user b/, write /c/"),
+    ] {
+        let inventory = parse(&format!("clients: {{ shop: {entry} }}")).unwrap();
+        let declared = ClientSpec::of(&inventory.users.clients[0]);
+        assert_eq!(read(format_1.into()), declared, "{entry}");
+        assert_eq!(read(serde_json::to_value(&declared).unwrap()), declared, "{entry}");
     }
 }

@@ -78,22 +78,10 @@ pub(super) fn request_for(command: &Command, inventory: &Inventory) -> Result<Re
             limit.push(host.clone());
             Intent::Replace { host, with: None }
         }
-        Command::Restore(source, without) => {
-            let backup = |name, again| Data::Backup { name, again, other_cluster: false };
-            let data = match source {
-                Source::Latest => backup(Some(LATEST.to_owned()), true),
-                Source::Backup(name) => backup(Some(name), false),
-                Source::BackupAgain(name) => backup(Some(name), true),
-                Source::File { again } => backup(Some("FILE".to_owned()), again),
-                Source::Interrupted => backup(None, false),
-                Source::Before => Data::Before { allow_outage: false },
-                Source::Survivor(from) => Data::Survivor { from },
-            };
-            Intent::Restore {
-                data,
-                without: inventory.hosts.extract_if(.., |host| without.contains(&host.name)).collect(),
-            }
-        }
+        Command::Restore(source, without) => Intent::Restore {
+            data: data_of_source(source),
+            without: inventory.hosts.extract_if(.., |host| without.contains(&host.name)).collect(),
+        },
         Command::Rotate(stage) => {
             let action = match stage {
                 pki::Stage::Trust => CertificateAction::Rotate,
@@ -122,4 +110,17 @@ pub(super) fn request_for(command: &Command, inventory: &Inventory) -> Result<Re
         dry_run: true,
         nonce: 0,
     })
+}
+
+fn data_of_source(source: Source) -> Data {
+    let backup = |name, again| Data::Backup { name, again, other_cluster: false };
+    match source {
+        Source::Latest => backup(Some(LATEST.to_owned()), true),
+        Source::Backup(name) => backup(Some(name), false),
+        Source::BackupAgain(name) => backup(Some(name), true),
+        Source::File { again } => backup(Some("FILE".to_owned()), again),
+        Source::Interrupted => backup(None, false),
+        Source::Before => Data::Before { allow_outage: false },
+        Source::Survivor(from) => Data::Survivor { from },
+    }
 }

@@ -28,6 +28,10 @@ pub enum RaisedBy {
 }
 
 impl Explain for Failure {
+    fn kind(&self) -> &'static str {
+        self.source.kind()
+    }
+
     fn hint(&self) -> Option<String> {
         self.source.hint()
     }

@@ -25,7 +25,7 @@ fn affects_connections(node: &HostNode<'_>) -> bool {
     let is_of_connections = |name: &str| {
         ["cert", "cipher", "crl", "tls", "peer-", "ca-file", "listen-"].iter().any(|part| name.contains(part))
     };
-    facts.installation().is_foreign()
+    !facts.supervisor().uses_our_files()
         || facts.unconfirmed().is_some()
         || facts.service.unit_text.as_ref() != Some(&desired.unit)
         || active.release_folder() != Some(&desired.release_folder(node.host, facts))
@@ -36,7 +36,7 @@ fn affects_connections(node: &HostNode<'_>) -> bool {
 /// Whether the inventory gives the member another peer URL than the one in its current configuration.
 fn changes_peer_url(node: &HostNode<'_>) -> bool {
     // A member that another tool has installed has no configuration of ours to compare.
-    if node.facts.installation().is_foreign() {
+    if !node.facts.supervisor().uses_our_files() {
         return false;
     }
     let Some(environment) = &node.facts.config.environment else { return false };

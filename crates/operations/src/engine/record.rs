@@ -63,9 +63,7 @@ impl<'a> Record<'a> {
                 self.changes.update(|before| before + changes.len());
                 Outcome::Changed { changes: changes.iter().map(|change| change.text.clone()).collect() }
             }
-            Err(error) => {
-                Outcome::Failed { error: common::error::line(error), hint: common::error::Explain::hint(error) }
-            }
+            Err(error) => Outcome::of_error(error),
         };
         let seconds = begun.elapsed().as_secs_f64();
         let title = self.titles.borrow_mut().remove(&(host.to_owned(), task.to_owned()));

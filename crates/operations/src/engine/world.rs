@@ -230,11 +230,11 @@ impl World for Fleet {
     }
 
     async fn call_endpoint(&self, from: &Host, endpoint: &Endpoint, limit: Duration) -> Option<Result<(), String>> {
-        test_endpoint(&self.connections, &self.credentials, from, endpoint, limit).await
+        test_endpoint(&self.credentials, &self.at(from), endpoint, limit).await
     }
 
     async fn why(&self, host: &Host) -> Option<Why> {
-        find_cause_in_journals(&self.connections, &self.facts_cache, &self.health_cache, host).await
+        find_cause_in_journals(&self.facts_cache, &self.health_cache, host).await
     }
 
     async fn ending_clients(&self) -> Vec<String> {

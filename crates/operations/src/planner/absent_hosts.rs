@@ -7,10 +7,10 @@ use crate::planner::planning::Planning;
 use crate::playbook::{Excuses, Play, Playbook, Tasks};
 use crate::request::{Intent, Request};
 use crate::tasks::ControllerTaskKind;
-use diagnosis::cause::{Cause, Obstacle};
+use diagnosis::cause::Cause;
 use diagnosis::command::Command;
 use diagnosis::observation::hosts_to_relay;
-use diagnosis::refusal::{Joint, Refusal, RestoreObstacle};
+use diagnosis::refusal::{Joint, RecoveryObstacle, Refusal, RestoreObstacle};
 use diagnosis::remedy::Fix;
 use model::cluster::Cluster;
 use model::cluster::gate::{Closed, FirstStep};
@@ -99,7 +99,7 @@ pub(super) fn advise_replacement_instead_of_restore(
     let Halt::Refused(error) = &halt else { return halt };
     let Some(refusal) = error.refusal() else { return halt };
     let is_about_dead_hosts = match refusal.causes.first() {
-        Some(Cause::Obstacle(obstacle)) => **obstacle == Obstacle::HasQuorum,
+        Some(Cause::RecoveryObstacle(obstacle)) => **obstacle == RecoveryObstacle::HasQuorum,
         Some(Cause::RestoreObstacle(obstacle)) => matches!(**obstacle, RestoreObstacle::SilentHosts { .. }),
         _ => false,
     };

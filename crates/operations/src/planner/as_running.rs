@@ -119,7 +119,7 @@ fn list_deployed_versions(cluster: &Cluster<'_>, ignored_host: Option<&str>) -> 
 /// etcd-ha's first file layout only if it has data.
 fn find_deployed_version(health: Option<&ClusterHealth>, host: &Host, facts: &HostFacts) -> Option<Version> {
     match facts.installation() {
-        Installation::Foreign { .. } | Installation::ReadOnly { .. } => {
+        Installation::OfOtherTool => {
             let version = member_version(&host.name, health, Some(facts))?.version;
             if etcd::version::supported(&version).is_ok() { Some(version) } else { None }
         }

@@ -27,9 +27,8 @@ use crate::planner::planning::Planning;
 use crate::playbook::Playbook;
 use crate::request::CertificateAction;
 use crate::tasks::{ChangePki, ControllerTaskKind, Issued, no_other_list, require_tls_fit};
-use diagnosis::cause::Obstacle;
 use diagnosis::clock::require_right_clock;
-use diagnosis::refusal::{CertificateObstacle, ChangeObstacle};
+use diagnosis::refusal::{CertificateObstacle, ChangeObstacle, RotationObstacle};
 use diagnosis::rules::is_renewable;
 use model::cluster::Cluster;
 use model::cluster::former_members::{WorkingKeys, list_working_keys};
@@ -220,7 +219,7 @@ fn plan_reload_of_external_certificates(
 ) -> Result<Draft, Halt> {
     let are_files_renewed = evidence.has_changed_pki(&ChangePki::RenewFound);
     if !are_files_renewed {
-        return Err(Obstacle::ExternalCertificates.into());
+        return Err(RotationObstacle::ExternalCertificates.into());
     }
     plan_rollout(cluster, evidence, rollout)
 }
@@ -229,7 +228,7 @@ fn plan_reload_of_external_certificates(
 /// etcd-ha), because that host would not get the extended CA.
 fn plan_extension_of_ca(cluster: &Cluster<'_>, evidence: &Evidence, rollout: &Rollout) -> Result<Draft, Halt> {
     if has_external_certificates(&rollout.inventory) {
-        return Err(Obstacle::ExternalCertificates.into());
+        return Err(RotationObstacle::ExternalCertificates.into());
     }
     plan_pki_change_or_rollout(cluster, evidence, rollout, ChangePki::RenewCa)
 }

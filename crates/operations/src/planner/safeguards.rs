@@ -81,7 +81,7 @@ fn deploys_own_members(planning: &Planning<'_>) -> bool {
         let had_layout1 =
             facts.config.previous_environment.as_deref().is_some_and(|text| text.starts_with(LAYOUT1_MARK));
         let had_other_unit = had_layout1 || facts.config.previous.as_deref() == Some(FOUND);
-        if facts.installation().awaits_takeover() || (had_other_unit && evidence.done.contains(&Step::Deploy)) {
+        if facts.awaits_takeover() || (had_other_unit && evidence.done.contains(&Step::Deploy)) {
             return false;
         }
     }

@@ -35,7 +35,7 @@ pub(super) fn ask_consent_to_takeover(take_over: TakeOver, evidence: &Evidence) 
 
 /// Whether any member lacks etcd-ha's unit, or the restart with that unit.
 pub(super) fn any_member_awaits_takeover(cluster: &Cluster<'_>) -> bool {
-    cluster.observed().any(|(host, facts)| !host.is_pod() && facts.installation().awaits_takeover())
+    cluster.observed().any(|(host, facts)| host.supervisor().uses_systemd() && facts.awaits_takeover())
 }
 
 /// Whether the restarts of a takeover interrupt the service, because two voters have no quorum while one restarts.

@@ -89,8 +89,7 @@ fn find_failures_in_history(notes: &[Note]) -> BTreeSet<i64> {
 pub(crate) async fn find_failed_deploys(fleet: &Fleet) -> BTreeSet<i64> {
     let inventory = &fleet.inventory;
     let logs =
-        join_all(inventory.hosts.iter().map(|host| read_host_log(&fleet.connections, &fleet.inventory.cluster, host)))
-            .await;
+        join_all(inventory.hosts.iter().map(|host| read_host_log(&fleet.inventory.cluster, fleet.at(host)))).await;
     let mut notes = Vec::new();
     for (host, log) in inventory.hosts.iter().zip(logs) {
         let reason = match log {

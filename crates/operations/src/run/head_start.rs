@@ -16,7 +16,7 @@ pub(super) fn may_begin_during_wait(pass: &Pass, side_steps: &[SideStep], hosts:
         return false;
     }
     // Staging would begin a takeover.
-    if hosts.iter().any(|facts| facts.installation().is_foreign()) {
+    if hosts.iter().any(|facts| facts.supervisor().forbids_changes_to_files()) {
         return false;
     }
     // Staged data would take the place of the restore that `--continue` and `--undo` work on.

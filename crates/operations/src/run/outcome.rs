@@ -87,6 +87,14 @@ pub enum NotStarted {
 }
 
 impl Explain for NotStarted {
+    fn kind(&self) -> &'static str {
+        match self {
+            Self::Failed(error) => error.kind(),
+            Self::Declined | Self::OtherName => "not-confirmed",
+            Self::Interrupted => self.exit().kind(),
+        }
+    }
+
     fn exit(&self) -> ExitStatus {
         match self {
             Self::OtherName => ExitStatus::Usage,

@@ -15,7 +15,7 @@ use crate::planner::evidence::{Evidence, Origin};
 use crate::planner::next_pass::{NextPassFn, Remark};
 use crate::planner::pass::{Pass, Step};
 use crate::request::{Intent, Request, TakeOver};
-use common::error::{ExitStatus, Explain as _, line};
+use common::error::ExitStatus;
 use hosts::fleet::TaskError;
 use model::cluster::Foreseen;
 use model::cluster::gate::GateFn;
@@ -140,7 +140,7 @@ impl<S: Site, U: User, C: AdviceCheck> Runner<'_, S, U, C> {
         };
         let host = "controller".to_owned();
         let task = report::TaskName::Planner;
-        let failed = report::Outcome::Failed { error: line(&source), hint: source.hint() };
+        let failed = report::Outcome::of_error(&source);
         self.emit(Event::TaskFinished {
             host: host.clone(),
             task: task.clone(),

@@ -99,7 +99,7 @@ pub fn read_local_records(inventory: &Inventory) -> Result<PastService, TaskErro
 pub(crate) async fn find_past_service(fleet: &Fleet) -> Result<PastService, TaskError> {
     let cluster = &fleet.inventory.cluster;
     let hosts = &fleet.inventory.hosts;
-    let logs = try_join_all(hosts.iter().map(|host| read_past_runs(&fleet.connections, cluster, host))).await?;
+    let logs = try_join_all(hosts.iter().map(|host| read_past_runs(cluster, fleet.at(host)))).await?;
     let runs = logs.concat();
     let local = read_local_records(&fleet.inventory)?;
     Ok(PastService {

@@ -114,7 +114,7 @@ impl<'a> Remote<'a> {
         let mut timers = facts.iter().filter_map(|facts| facts.backups.timer.as_ref());
         self.finished.has_working_backup_job = timers.any(|timer| timer.takes_backups() && timer.failure().is_none());
         let is_healthy = self.finished.health.as_ref().is_some_and(|health| health.verdict == Verdict::Healthy);
-        reboot_controller_if_requested(&fleet.controller, &fleet.connections, &fleet.reporter, is_healthy).await;
+        reboot_controller_if_requested(&fleet.controller, &fleet.facts_cache, &fleet.reporter, is_healthy).await;
         self.end_probe().await;
         if let Some(outcome) = outcome {
             Box::pin(history::record_end(&fleets, outcome)).await;

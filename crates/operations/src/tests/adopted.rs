@@ -5,7 +5,7 @@ use crate::playbook::Playbook;
 use crate::tasks::tests::adopted::found;
 use crate::{Intent, TakeOver};
 use model::cluster::scene::{Scene, stop};
-use model::host::facts::UnitOwner;
+use model::host::{OtherUnit, Supervisor};
 use model::inventory::{ClientSchemes, PeerScheme};
 
 pub(super) const TLS: &str =
@@ -122,7 +122,10 @@ fn a_rescue_needs_a_takeover_only_to_change_the_old_installation() {
         scene.inventory.hosts[0].adopted.as_mut().unwrap().unread = true;
         scene
     };
-    let rewritten = || Scene::deployed().facts_of_all(|facts| facts.service.unit_owner = UnitOwner::Rewritten);
+    let rewritten = || {
+        Scene::deployed()
+            .facts_of_all(|facts| facts.service.supervisor = Supervisor::OtherUnit(OtherUnit::InPlaceOfOurs))
+    };
     let restore = || Intent::Restore {
         data: Data::Backup { name: Some("a.db".to_owned()), again: false, other_cluster: false },
         without: Vec::new(),

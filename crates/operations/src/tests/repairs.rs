@@ -10,7 +10,7 @@ use etcd::api::Listed;
 use model::cluster::health::{ClusterHealth, HealthIssue};
 use model::cluster::testing::State::{Alarm, Learner, NoLeader};
 use model::cluster::testing::probes;
-use model::host::facts::UnitOwner;
+use model::host::{OtherUnit, Supervisor};
 use model::inventory::Host;
 use report::Style;
 
@@ -352,8 +352,10 @@ fn data_that_was_too_large_to_compare_is_left_to_a_repair() {
         [(false, "etcd-ha repair -i prod.yaml"), (true, "etcd-ha repair -i prod.yaml --take-over")]
     {
         let scene = Scene { members: Some(Arc::new(health.clone())), ..Scene::deployed() };
-        let scene = scene
-            .facts(|facts| facts.service.unit_owner = if is_foreign { UnitOwner::Foreign } else { UnitOwner::Ours });
+        let scene = scene.facts(|facts| {
+            facts.service.supervisor =
+                if is_foreign { Supervisor::OtherUnit(OtherUnit::Adopted) } else { Supervisor::OwnUnit }
+        });
         let mut evidence = evidence(&scene, true);
         evidence.cluster.own_writes = own_writes::everywhere(&scene, &OwnWrites::NotCompared);
         let said =

@@ -6,7 +6,7 @@ use crate::restore_steps::RestoreStep::{self, *};
 use crate::restore_steps::{EARLIER_RESTORE_FOLDER, OLD_DATA, RestoreDriver, format_stage_call};
 use crate::sandbox::{SNAPSHOT, Sandbox};
 use model::cluster::testing::State::{Follows, Leads};
-use model::host::facts::UnitOwner;
+use model::host::{OtherUnit, Supervisor};
 
 const RESTORE: [RestoreStep; 7] = [StageData, Stop, Swap, Start, OpenFence, Start, Finish];
 const UNDO: [RestoreStep; 3] = [Unstage, StopForUndo, SwapBack];
@@ -164,7 +164,7 @@ fn an_undo_leaves_no_member_on_a_new_host() {
 fn an_undo_retires_a_retired_member_again() {
     assert_traces("retired_and_adopted", |tracer, mut host| {
         tracer.driver.scene = tracer.driver.scene.clone().facts(|facts| {
-            facts.service.unit_owner = UnitOwner::Foreign;
+            facts.service.supervisor = Supervisor::OtherUnit(OtherUnit::Adopted);
             facts.path_problems.not_owned = Some("member".into());
             facts.data = model::cluster::scene::Scene::deployed().facts["node01"].data.clone();
         });

@@ -149,7 +149,7 @@ impl Hosts {
         let visit = Visit::of(connection.clone(), host.ssh.ssh_address.as_deref().unwrap_or(&host.address)).await?;
         let Some(member) = visit.member(is_it)? else { return Ok(format!("{name} has no unit of others to read")) };
         let member = Member { listed: Some(listed), ..member };
-        let manages_unit = !adopted.read_only && !host.is_pod();
+        let manages_unit = !host.supervisor().stays_with_other_tool();
         if manages_unit && let Some(why) = member.why_read_only() {
             return Err(TaskError::refused(AdoptionObstacle::OnlyReadable {
                 name: name.to_string(),
@@ -166,7 +166,7 @@ impl Hosts {
             ca,
             enables_v2: false,
         };
-        let lines = entry(&member, &addresses.collect::<Vec<_>>(), &given, adopted.read_only || host.is_pod());
+        let lines = entry(&member, &addresses.collect::<Vec<_>>(), &given, !manages_unit);
         let by_hand =
             || TaskError::refused(AdoptionObstacle::EntryNotEditable { name: name.to_string(), lines: lines.clone() });
         *text = with_entry(text, name, &lines).ok_or_else(by_hand)?;

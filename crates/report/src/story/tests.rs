@@ -27,11 +27,12 @@ fn changed(change: &str) -> Outcome {
 }
 
 fn failed(error: &str, hint: &str) -> Outcome {
-    Outcome::Failed { error: error.to_owned(), hint: Some(hint.to_owned()) }
+    Outcome::Failed { kind: "failed".into(), error: error.to_owned(), hint: Some(hint.to_owned()) }
 }
 
 fn end(exit: ExitStatus, message: &str, notes: &[&str]) -> Event {
     Event::RunFinished {
+        kind: None,
         pki_changed: false,
         not_compared: Vec::new(),
         command: "deploy".to_owned(),

@@ -87,6 +87,7 @@ fn changed(changes: &[&str]) -> Outcome {
 
 fn run_finished(exit: ExitStatus, message: &str, notes: &[&str], seconds: f64) -> Event {
     Event::RunFinished {
+        kind: None,
         pki_changed: false,
         not_compared: Vec::new(),
         command: "deploy".into(),
@@ -124,7 +125,7 @@ fn events_in(lines: &str) -> Vec<String> {
 
 #[test]
 fn every_event_has_its_json_line() {
-    let failed = Outcome::Failed { error: "no\nspace".into(), hint: Some("free some".into()) };
+    let failed = Outcome::Failed { kind: "failed".into(), error: "no\nspace".into(), hint: Some("free some".into()) };
     let warning_on_host = Event::Warning { host: Some("node01".into()), message: "clock \u{1b}[31m".into() };
     let cases = [
         (

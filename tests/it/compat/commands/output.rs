@@ -131,8 +131,9 @@ fn events_come_once_and_end_with_a_recap() {
         task("a", Outcome::Ok),
         task("a", Outcome::Ok),
         task("a", Outcome::Changed { changes: vec!["started".into()] }),
-        task("b", Outcome::Failed { error: "no".into(), hint: None }),
+        task("b", Outcome::Failed { kind: "failed".into(), error: "no".into(), hint: None }),
         Event::RunFinished {
+            kind: None,
             pki_changed: true,
             not_compared: Vec::new(),
             command,

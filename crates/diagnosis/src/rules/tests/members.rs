@@ -2,8 +2,7 @@
 
 use super::scenes::*;
 use model::cluster::testing::State::*;
-use model::host::Holder;
-use model::host::facts::UnitOwner;
+use model::host::{Holder, OtherUnit, Supervisor};
 
 /// Another deploy would change nothing.
 #[test]
@@ -95,7 +94,7 @@ fn a_fault_keeps_its_fix_beside_a_notice_of_the_same_host() {
 #[test]
 fn a_host_has_all_its_findings() {
     let host = runs().with(|facts| {
-        facts.service.unit_owner = UnitOwner::Rewritten;
+        facts.service.supervisor = Supervisor::OtherUnit(OtherUnit::InPlaceOfOurs);
         facts.mounts.space.values_mut().for_each(|space| space.free = 0);
     });
     let revoking = || Ok(runs().with(|facts| _ = facts.tls.revoked.insert("1f".to_owned())));

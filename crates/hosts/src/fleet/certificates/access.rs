@@ -7,7 +7,7 @@
 mod borrowing;
 
 use super::pki_record::does_any_member_ca_differ_from_folder;
-use crate::fleet::{Connections, Controller, FactsCache, FleetOptions, TaskError};
+use crate::fleet::{Controller, FactsCache, FleetOptions, TaskError};
 use common::boxed;
 use common::error::{Explain as _, line};
 use model::cluster::health::AccessDenial;
@@ -26,7 +26,6 @@ use zeroize::Zeroizing;
 pub struct MemberCredentials {
     inventory: Arc<Inventory>,
     controller: Arc<Controller>,
-    connections: Arc<Connections>,
     facts_cache: Arc<FactsCache>,
     /// Whether a host's certificate may be used even if the host does not have this cluster's name.
     may_borrow_from_any_host: bool,
@@ -53,13 +52,11 @@ impl MemberCredentials {
         inventory: &Arc<Inventory>,
         options: &FleetOptions,
         controller: &Arc<Controller>,
-        connections: &Arc<Connections>,
         facts_cache: &Arc<FactsCache>,
     ) -> Self {
         Self {
             inventory: inventory.clone(),
             controller: controller.clone(),
-            connections: connections.clone(),
             facts_cache: facts_cache.clone(),
             may_borrow_from_any_host: options.may_borrow,
             may_lack_password: options.may_lack_password,

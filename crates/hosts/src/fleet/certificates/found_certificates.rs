@@ -2,7 +2,7 @@
 
 use crate::fleet::events::warn_about_host;
 use crate::fleet::scripts::{ReadCaKeyScript, ReplaceCertificateScript};
-use crate::fleet::{Connections, FactsCache, Fleet, TaskError};
+use crate::fleet::{FactsCache, Fleet, HostHandle, TaskError};
 use crate::host::Script;
 use diagnosis::refusal::CertificateObstacle;
 use model::cluster::adopted::leaves;
@@ -36,7 +36,7 @@ struct RenewedCertificate<'a> {
 /// # Errors
 /// An expired certificate has no CA key, and nothing was written; or a host failed.
 pub async fn renew_adopted_certificates(fleet: &Fleet) -> Result<(), TaskError> {
-    let ca_keys = Arc::new(collect_ca_keys(&fleet.connections, &fleet.facts_cache, fleet.started).await?);
+    let ca_keys = Arc::new(collect_ca_keys(&fleet.facts_cache, fleet.started).await?);
     let settings = fleet.inventory.pki.clone();
     let load_signers =
         move |passphrase: Option<&Passphrase>| Signers::new(&settings, &ca_keys, passphrase, OffsetDateTime::now_utc());
@@ -67,17 +67,13 @@ async fn replace_certificate_file(fleet: &Fleet, certificate: RenewedCertificate
 }
 
 /// Returns the CA files on the observed hosts that have a private key beside them, each with its key. The keys stay in memory.
-async fn collect_ca_keys(
-    connections: &Connections,
-    facts_cache: &FactsCache,
-    now: OffsetDateTime,
-) -> Result<Vec<CaWithKey>, TaskError> {
+async fn collect_ca_keys(facts_cache: &FactsCache, now: OffsetDateTime) -> Result<Vec<CaWithKey>, TaskError> {
     let mut ca_keys: Vec<CaWithKey> = Vec::new();
     for (host, facts) in facts_cache.observed_hosts().await {
         for CaOnHost { pem: ca, key_path } in find_cas_with_key_file(host, &facts) {
             // Hosts often share a CA, whose key is then downloaded only once.
             if !has_working_key(&ca_keys, ca, now) {
-                let key = download_ca_key(connections, host, key_path).await?;
+                let key = download_ca_key(facts_cache.at(host), key_path).await?;
                 ca_keys.push((ca.to_owned(), key));
             }
         }
@@ -107,9 +103,9 @@ fn find_cas_with_key_file<'a>(host: &Host, facts: &'a HostFacts) -> Vec<CaOnHost
 }
 
 /// Reads the private key of a CA from a file on the host.
-async fn download_ca_key(connections: &Connections, host: &Host, path: &str) -> Result<Zeroizing<String>, TaskError> {
+async fn download_ca_key(host: HostHandle<'_>, path: &str) -> Result<Zeroizing<String>, TaskError> {
     let text = ReadCaKeyScript { file: &path }.text();
-    let connection = connections.get(host).await?;
+    let connection = host.connection().await?;
     let output = Zeroizing::new(connection.run(Script::read_only("read the CA key", &text).printing_secrets()).await?);
     Ok(Zeroizing::new(String::from_utf8_lossy(&output).into_owned()))
 }

@@ -1,7 +1,7 @@
 //! Describes the PKI folder for the planner and the diagnosis, which read no files.
 
 use super::pki_record::{does_any_member_ca_differ_from_folder, merge_pki_records};
-use crate::fleet::{Connections, Controller, FactsCache, TaskError, read_past_runs};
+use crate::fleet::{Controller, FactsCache, TaskError, read_past_runs};
 use model::cluster::{LocalPki, Needs};
 use model::desired::sha256;
 use model::inventory::Inventory;
@@ -18,14 +18,13 @@ const COMMANDS_CHANGING_TRUST: [&str; 2] = ["rotate-ca", "renew"];
 pub(crate) async fn inspect_pki_folder(
     inventory: &Inventory,
     controller: &Controller,
-    connections: &Connections,
     facts_cache: &FactsCache,
     needs: Needs,
 ) -> Result<Option<LocalPki>, TaskError> {
     let is_folder_suspect = does_any_member_ca_differ_from_folder(controller, facts_cache).await
         || do_hosts_record_a_rotation(inventory, facts_cache).await;
     if is_folder_suspect {
-        let summary = summarize_suspect_folder(inventory, controller, connections, facts_cache, needs).await?;
+        let summary = summarize_suspect_folder(inventory, controller, facts_cache, needs).await?;
         return Ok(Some(summary));
     }
     if needs.pki {
@@ -40,7 +39,6 @@ pub(crate) async fn inspect_pki_folder(
 async fn summarize_suspect_folder(
     inventory: &Inventory,
     controller: &Controller,
-    connections: &Connections,
     facts_cache: &FactsCache,
     needs: Needs,
 ) -> Result<LocalPki, TaskError> {
@@ -51,7 +49,7 @@ async fn summarize_suspect_folder(
     };
     let mut summary = summarize_pki(inventory, &pki)?;
     summary.other_cas = find_sibling_pki_folders(inventory);
-    summary.last_change = describe_last_ca_change(inventory, connections, facts_cache, &summary).await;
+    summary.last_change = describe_last_ca_change(inventory, facts_cache, &summary).await;
     Ok(summary)
 }
 
@@ -133,13 +131,12 @@ fn add_rotation_to_summary(summary: &mut LocalPki, rotation: &Rotation) {
 /// `None` if there is no such host, or its log does not tell.
 async fn describe_last_ca_change(
     inventory: &Inventory,
-    connections: &Connections,
     facts_cache: &FactsCache,
     pki_folder: &LocalPki,
 ) -> Option<String> {
     let observed_hosts = facts_cache.observed_hosts().await;
     let (host, _) = observed_hosts.iter().find(|(host, facts)| pki_folder.lacks_ca_of(host, facts))?;
-    let runs = read_past_runs(connections, &inventory.cluster, host).await.ok()?;
+    let runs = read_past_runs(&inventory.cluster, facts_cache.at(host)).await.ok()?;
     let last_run = runs.iter().rfind(|run| COMMANDS_CHANGING_TRUST.contains(&run.command.as_str()))?;
     Some(format!("{} ran `etcd-ha certs {}` on {}", last_run.by, last_run.command, format_time(last_run.time)))
 }

@@ -1,7 +1,7 @@
 //! Reads a member's own certificates and keys, so that the controller can call with them.
 
 use crate::fleet::scripts::{ReadAccessScript, ReadPeerCertificateScript};
-use crate::fleet::{Connections, Controller, FactsCache, TaskError};
+use crate::fleet::{Controller, HostHandle, TaskError};
 use crate::host::{Connection, Script};
 use model::desired::served::present_options;
 use model::desired::sha256;
@@ -85,16 +85,14 @@ fn decode_secret(base64: &[u8]) -> Option<Zeroizing<String>> {
 /// `staged_generation` names an uploaded version of the configuration to read instead of the active one.
 pub(crate) async fn load_peer_access(
     controller: &Controller,
-    connections: &Connections,
-    facts_cache: &FactsCache,
-    host: &Host,
+    host: HostHandle<'_>,
     staged_generation: Option<&str>,
 ) -> Option<Access> {
-    let facts = facts_cache.get_or_observe(host).await.ok()?;
+    let facts = host.facts().await.ok()?;
     let pki = controller.pki().await.ok()?;
     let active_paths = locate_active_peer_key_pair(&facts)?;
     let paths = match staged_generation {
-        Some(generation) => locate_staged_peer_key_pair(host, generation),
+        Some(generation) => locate_staged_peer_key_pair(&host, generation),
         None => active_paths,
     };
 
@@ -105,7 +103,7 @@ pub(crate) async fn load_peer_access(
     {
         return Some(access_without_ca(&local.peer.certificate, local.peer.key.expose()));
     }
-    let connection = connections.get(host).await.ok()?;
+    let connection = host.connection().await.ok()?;
     download_peer_key_pair(&connection, &paths).await
 }
 

@@ -1,7 +1,7 @@
 //! Compares the PKI folder with what the hosts have, and keeps their record of it.
 
 use crate::fleet::scripts::AppendPkiRecordScript;
-use crate::fleet::{Connections, Controller, FactsCache, MemberCredentials, TaskError};
+use crate::fleet::{Controller, FactsCache, HostHandle, MemberCredentials, TaskError};
 use crate::host::Script;
 use etcd::snapshot::Manifest;
 use futures::future::join_all;
@@ -55,7 +55,7 @@ pub(super) async fn find_managed_hosts<'a>(
 
 /// Whether the host's etcd files, if it has any, are arranged as this version of etcd-ha arranges them.
 fn has_current_layout(facts: &HostFacts) -> bool {
-    let is_from_other_tool = facts.installation().is_foreign();
+    let is_from_other_tool = !facts.supervisor().uses_our_files();
     let is_from_old_etcd_ha = facts.installation() == Installation::Layout1;
     !(is_from_other_tool || is_from_old_etcd_ha)
 }
@@ -164,7 +164,6 @@ fn find_ca_digest(backup: &Manifest) -> Option<&str> {
 /// The PKI folder cannot be read, or a host cannot be written to.
 pub async fn update_pki_records(
     inventory: &Inventory,
-    connections: &Connections,
     facts_cache: &FactsCache,
     scope: PkiRecordScope,
 ) -> Result<usize, TaskError> {
@@ -193,7 +192,7 @@ pub async fn update_pki_records(
     {
         complete_record = complete_record.with_rotation(&rotation);
     }
-    spread_record(connections, facts_cache, &hosts, &complete_record).await?;
+    spread_record(facts_cache, &hosts, &complete_record).await?;
     Ok(hosts.len())
 }
 
@@ -204,7 +203,6 @@ pub async fn update_pki_records(
 /// The PKI folder cannot be read, or a host cannot be written to.
 pub async fn record_leaving_member(
     inventory: &Inventory,
-    connections: &Connections,
     facts_cache: &FactsCache,
     leaving: &Host,
 ) -> Result<(), TaskError> {
@@ -222,7 +220,7 @@ pub async fn record_leaving_member(
     record.note_member(&inventory.pki, &leaving.name, &certificates)?;
     record.note_leaving(&leaving.name, &leaving.address, may_have_others);
     hosts.retain(|(host, _)| host.name != leaving.name);
-    spread_record(connections, facts_cache, &hosts, &record).await
+    spread_record(facts_cache, &hosts, &record).await
 }
 
 /// Whether the PKI folder has the certificates that the members on these hosts use. If not, another copy has issued later ones.
@@ -240,7 +238,6 @@ fn is_cache_current(inventory: &Inventory, hosts: &[(&Host, Arc<HostFacts>)]) ->
 
 /// Gives each of the hosts the lines of `record` that it lacks.
 async fn spread_record(
-    connections: &Connections,
     facts_cache: &FactsCache,
     hosts: &[(&Host, Arc<HostFacts>)],
     record: &Record,
@@ -248,24 +245,19 @@ async fn spread_record(
     let mut updates = Vec::new();
     for (host, facts) in hosts {
         let missing_lines = record.lines_beyond(&facts.tls.pki_record);
-        updates.push(append_to_pki_record(connections, facts_cache, host, missing_lines));
+        updates.push(append_to_pki_record(facts_cache.at(host), missing_lines));
     }
     join_all(updates).await.into_iter().collect()
 }
 
 /// Appends `lines` to the host's record of issued certificates. Does not contact the host if there are none.
-async fn append_to_pki_record(
-    connections: &Connections,
-    facts_cache: &FactsCache,
-    host: &Host,
-    lines: String,
-) -> Result<(), TaskError> {
+async fn append_to_pki_record(host: HostHandle<'_>, lines: String) -> Result<(), TaskError> {
     if lines.is_empty() {
         return Ok(());
     }
     let script = AppendPkiRecordScript { config: &host.paths.config, added: &lines }.text();
-    let connection = connections.get(host).await?;
+    let connection = host.connection().await?;
     connection.run(Script::new("record the certificates", &script)).await?;
-    facts_cache.mark_outdated(host).await;
+    host.mark_facts_outdated().await;
     Ok(())
 }

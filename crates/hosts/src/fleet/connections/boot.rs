@@ -1,10 +1,9 @@
 //! Reboots this machine after a run, and waits for a host that boots.
 
 use crate::fleet::events::{report_progress, warn_about_host};
-use crate::fleet::{Connections, Controller, FactsCache, TaskError};
+use crate::fleet::{Controller, FactsCache, HostHandle, TaskError};
 use common::error::line;
 use model::host::HostFacts;
-use model::inventory::Host;
 use report::Reporter;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -21,7 +20,7 @@ const SECONDS_PER_MINUTE: u64 = 60;
 /// the cluster, and only a healthy cluster can spare its member. A failure is only a warning.
 pub async fn reboot_controller_if_requested(
     controller: &Controller,
-    connections: &Connections,
+    facts_cache: &FactsCache,
     reporter: &Reporter,
     is_cluster_healthy: bool,
 ) {
@@ -31,14 +30,14 @@ pub async fn reboot_controller_if_requested(
         warn_about_host(reporter, &host.name, message.to_owned());
         return;
     }
-    if let Err(error) = schedule_reboot(connections, host, script).await {
+    if let Err(error) = schedule_reboot(facts_cache.at(host), script).await {
         warn_about_host(reporter, &host.name, format!("it does not reboot: {}", line(&error)));
     }
 }
 
 /// Has the host run the reboot `script` once this run has released its lock there.
-async fn schedule_reboot(connections: &Connections, host: &Host, script: &str) -> Result<(), TaskError> {
-    let connection = connections.get(host).await?;
+async fn schedule_reboot(host: HostHandle<'_>, script: &str) -> Result<(), TaskError> {
+    let connection = host.connection().await?;
     connection.run_after_release("schedule the reboot", script).await?;
     Ok(())
 }
@@ -50,10 +49,8 @@ async fn schedule_reboot(connections: &Connections, host: &Host, script: &str) -
 /// # Errors
 /// Another run has locked the host meanwhile.
 pub async fn wait_for_boot(
-    connections: &Connections,
-    facts_cache: &FactsCache,
     reporter: &Reporter,
-    host: &Host,
+    host: HostHandle<'_>,
     old_boot_id: &str,
     limit: Duration,
 ) -> Result<bool, TaskError> {
@@ -63,9 +60,9 @@ pub async fn wait_for_boot(
     while started.elapsed() < limit {
         report_progress(reporter, &host.name, "reboot", &describe_wait(started.elapsed()));
         tokio::time::sleep(RECONNECT_INTERVAL).await;
-        connections.disconnect(host).await;
-        facts_cache.mark_outdated(host).await;
-        let facts = match facts_cache.get_or_observe(host).await {
+        host.facts_cache.connections.disconnect(&host).await;
+        host.mark_facts_outdated().await;
+        let facts = match host.facts().await {
             Ok(facts) => facts,
             Err(error) if error.is_of_lock() => return Err(error),
             // Usually the host is still down. It may also be up, and refuse the login or sudo.

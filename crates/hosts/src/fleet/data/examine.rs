@@ -2,7 +2,7 @@
 
 use crate::fleet::facts::cache::Examination;
 use crate::fleet::scripts::ExamineDatabaseScript;
-use crate::fleet::{Connections, FactsCache, HealthCache, TaskError, read_cluster_from_database, read_wal_in_folder};
+use crate::fleet::{FactsCache, HealthCache, HostHandle, TaskError, read_cluster_from_database, read_wal_in_folder};
 use crate::host::Script;
 use diagnosis::why::crash_cause;
 use etcd::signature::{Message, Specificity};
@@ -11,7 +11,6 @@ use etcd::wal::Wal;
 use futures::future::join_all;
 use model::cluster::bootstrap::wal_head;
 use model::host::{DataFile, HostFacts, HostLayout};
-use model::inventory::Host;
 use std::time::Duration;
 
 const DATABASE_CHECK_LIMIT: Duration = Duration::from_secs(60);
@@ -19,16 +18,12 @@ const DATABASE_CHECK_LIMIT: Duration = Duration::from_secs(60);
 const DATABASE_IN_USE: &str = "in use";
 
 /// Checks the data files of each observed member that crashes for an unknown reason. Its facts then name the damaged file.
-pub(crate) async fn examine_crashing_members(
-    connections: &Connections,
-    facts_cache: &FactsCache,
-    health_cache: &HealthCache,
-) {
+pub(crate) async fn examine_crashing_members(facts_cache: &FactsCache, health_cache: &HealthCache) {
     let observed_hosts = facts_cache.observed_hosts().await;
     let examinations = observed_hosts.iter().map(async |(host, facts)| {
         let starts_alone = facts_cache.hosts().len() == 1 && is_starting_from_raft_snapshot(facts);
         if starts_alone || needs_examination(health_cache, facts).await {
-            examine_member_once(connections, facts_cache, host, facts).await;
+            examine_member_once(facts_cache.at(host), facts).await;
         }
     });
     join_all(examinations).await;
@@ -63,44 +58,40 @@ async fn needs_examination(health_cache: &HealthCache, facts: &HostFacts) -> boo
     !has_quorum
 }
 
-/// Checks the member's data files for damage, unless this run has done so, and stores the result in `facts_cache`.
-async fn examine_member_once(connections: &Connections, facts_cache: &FactsCache, host: &Host, facts: &HostFacts) {
+/// Checks the member's data files for damage, unless this run has done so, and stores the result with its facts.
+async fn examine_member_once(host: HostHandle<'_>, facts: &HostFacts) {
     // The result is stored under the member's ID, which is in the header of its write-ahead log.
     let Some(wal_header) = wal_head(facts) else { return };
-    if facts_cache.find_examination(host, facts).await.is_some() {
+    if host.facts_cache.find_examination(&host, facts).await.is_some() {
         return;
     }
     // A check that could not run is not stored, so a later call tries again.
-    let Ok(damaged_file) = find_damaged_file(connections, host, facts).await else { return };
-    facts_cache.store_examination(host, Examination { member: wal_header.member, damaged_file }).await;
+    let Ok(damaged_file) = find_damaged_file(host, facts).await else { return };
+    host.facts_cache.store_examination(&host, Examination { member: wal_header.member, damaged_file }).await;
     if damaged_file.is_some() {
         // The cache adds the damage only to new facts, so observe the host again. A failure shows where the facts are needed.
-        facts_cache.mark_outdated(host).await;
-        let _ = facts_cache.get_or_observe(host).await;
+        host.mark_facts_outdated().await;
+        let _ = host.facts().await;
     }
 }
 
 /// Checks the member's database, and then its write-ahead log. `None` if neither is damaged, or the database is in use.
-async fn find_damaged_file(
-    connections: &Connections,
-    host: &Host,
-    facts: &HostFacts,
-) -> Result<Option<DataFile>, TaskError> {
+async fn find_damaged_file(host: HostHandle<'_>, facts: &HostFacts) -> Result<Option<DataFile>, TaskError> {
     if !facts.unit.fails_to_start() {
-        return find_cut_in_open_log(connections, host, facts).await;
+        return find_cut_in_open_log(host, facts).await;
     }
     // A host that another tool has set up may lack etcd's check program, so a simpler test comes first.
-    if facts.installation().is_foreign() && is_database_unreadable(connections, host).await? {
+    if !facts.supervisor().uses_our_programs() && is_database_unreadable(host).await? {
         return Ok(Some(DataFile::Database));
     }
-    let check_output = run_database_check(connections, host, facts).await?;
+    let check_output = run_database_check(host, facts).await?;
     if check_output == DATABASE_IN_USE {
         return Ok(None);
     }
     if reports_damage(&check_output) {
         return Ok(Some(DataFile::Database));
     }
-    let wal = read_wal_in_folder(connections, host, &HostLayout::of(host).wal).await?;
+    let wal = read_wal_in_folder(host, &HostLayout::of(&host).wal).await?;
     if wal.is_some_and(|wal| wal.is_damaged() || is_log_cut(&wal, facts)) {
         return Ok(Some(DataFile::Log));
     }
@@ -108,12 +99,8 @@ async fn find_damaged_file(
 }
 
 /// Checks the log of a running member for a cut. Other checks would be misled by files that change meanwhile.
-async fn find_cut_in_open_log(
-    connections: &Connections,
-    host: &Host,
-    facts: &HostFacts,
-) -> Result<Option<DataFile>, TaskError> {
-    let wal = read_wal_in_folder(connections, host, &HostLayout::of(host).wal).await?;
+async fn find_cut_in_open_log(host: HostHandle<'_>, facts: &HostFacts) -> Result<Option<DataFile>, TaskError> {
+    let wal = read_wal_in_folder(host, &HostLayout::of(&host).wal).await?;
     if wal.is_some_and(|wal| is_log_cut(&wal, facts)) {
         return Ok(Some(DataFile::Log));
     }
@@ -127,23 +114,23 @@ pub fn is_log_cut(log: &Wal, facts: &HostFacts) -> bool {
 }
 
 /// Tries to read the member list from the database file on the host, and returns true if the file yields none.
-async fn is_database_unreadable(connections: &Connections, host: &Host) -> Result<bool, TaskError> {
-    let connection = connections.get(host).await?;
+async fn is_database_unreadable(host: HostHandle<'_>) -> Result<bool, TaskError> {
+    let connection = host.connection().await?;
     Ok(read_cluster_from_database(&connection, &host.paths.data).await?.is_none())
 }
 
 /// Has etcd's own tool check the member's database file on the host, and returns the errors that it prints.
-async fn run_database_check(connections: &Connections, host: &Host, facts: &HostFacts) -> Result<String, TaskError> {
-    let layout = HostLayout::of(host);
-    let programs = if host.is_pod() { layout.pod_folder() } else { layout.active() };
+async fn run_database_check(host: HostHandle<'_>, facts: &HostFacts) -> Result<String, TaskError> {
+    let layout = HostLayout::of(&host);
+    let programs = if host.supervisor().has_programs_in_image() { layout.pod_folder() } else { layout.active() };
     let text = ExamineDatabaseScript {
-        account: &facts.data_user(host),
+        account: &facts.data_user(&host),
         bin: &format!("{programs}/bin"),
         database: &format!("{}/member/snap/db", host.paths.data),
         limit: &DATABASE_CHECK_LIMIT.as_secs(),
     }
     .text();
     let script = Script::read_only("examine the database", &text).extend_limit(DATABASE_CHECK_LIMIT);
-    let output = connections.get(host).await?.run(script).await?;
+    let output = host.connection().await?.run(script).await?;
     Ok(String::from_utf8_lossy(&output).trim().to_owned())
 }

@@ -2,7 +2,7 @@
 
 use super::compressed_snapshot::CompressedSnapshot;
 use crate::fleet::events::warn_about_host;
-use crate::fleet::{Connections, FactsCache, Fleet, FleetOptions, MemberCredentials, TaskError, blocking};
+use crate::fleet::{FactsCache, Fleet, FleetOptions, HostHandle, MemberCredentials, TaskError, blocking};
 use crate::host::{Connection, should_compress_download};
 use common::boxed;
 use common::error::line;
@@ -55,9 +55,7 @@ pub async fn download_snapshot(
     let download =
         SnapshotTransfer { host, member, expected, folder, are_backups_encrypted, are_backups_compressed, progress };
 
-    if let Some(ssh) =
-        find_connection_worth_compressing(&fleet.options, &fleet.connections, host, expected.database_size).await
-    {
+    if let Some(ssh) = find_connection_worth_compressing(&fleet.options, fleet.at(host), expected.database_size).await {
         match Box::pin(download.receive_compressed(&ssh, &fleet.credentials, &fleet.facts_cache)).await {
             Ok(snapshot) => return Ok(snapshot),
             Err(error) => warn_of_failed_compression(&fleet.reporter, host, &error),
@@ -80,15 +78,14 @@ fn warn_of_failed_compression(reporter: &Reporter, host: &Host, error: &TaskErro
 /// Returns the SSH connection to `host` if compressing a snapshot pays off: it is large, and comes over SSH on a slow link.
 async fn find_connection_worth_compressing(
     options: &FleetOptions,
-    connections: &Connections,
-    host: &Host,
+    host: HostHandle<'_>,
     database_size: u64,
 ) -> Option<Connection> {
     let calls_members_without_ssh = options.direct;
     if calls_members_without_ssh {
         return None;
     }
-    let ssh = connections.find_open_connection(host)?;
+    let ssh = host.find_open_connection()?;
     // A host that runs no script cannot compress either. The plain download needs only a tunnel, and reports its own errors.
     let is_worth_it = should_compress_download(&ssh, database_size).await.unwrap_or(false);
     is_worth_it.then_some(ssh)

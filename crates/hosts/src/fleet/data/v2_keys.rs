@@ -1,10 +1,9 @@
 //! Finds the keys of etcd's v2 store. No snapshot of the database has them, and etcd 3.6 does not start with them.
 
 use crate::fleet::scripts::V2KeysScript;
-use crate::fleet::{Connections, TaskError};
+use crate::fleet::{HostHandle, TaskError};
 use crate::host::Script;
 use model::host::HostLayout;
-use model::inventory::Host;
 use report::{count, one_line};
 use std::collections::BTreeSet;
 use std::fmt;
@@ -49,30 +48,26 @@ impl fmt::Display for V2Keys {
 ///
 /// # Errors
 /// The host cannot be reached.
-pub async fn find_v2_keys(connections: &Connections, host: &Host) -> Result<Option<V2Keys>, TaskError> {
-    search(connections, host, &format!("{}/member/snap", host.paths.data), &HostLayout::of(host).wal).await
+pub async fn find_v2_keys(host: HostHandle<'_>) -> Result<Option<V2Keys>, TaskError> {
+    search(host, &format!("{}/member/snap", host.paths.data), &HostLayout::of(&host).wal).await
 }
 
 /// Searches the data that a restore has put aside for keys of etcd's v2 store. `folder` is the name of that restore's folder.
 ///
 /// # Errors
 /// The host cannot be reached.
-pub async fn find_old_v2_keys(
-    connections: &Connections,
-    host: &Host,
-    folder: &str,
-) -> Result<Option<V2Keys>, TaskError> {
+pub async fn find_old_v2_keys(host: HostHandle<'_>, folder: &str) -> Result<Option<V2Keys>, TaskError> {
     let member = format!("{}/{folder}/old", host.paths.data);
     let wal = match &host.paths.wal {
         Some(parent) => format!("{parent}/{folder}/old"),
         None => format!("{member}/wal"),
     };
-    search(connections, host, &format!("{member}/snap"), &wal).await
+    search(host, &format!("{member}/snap"), &wal).await
 }
 
-async fn search(connections: &Connections, host: &Host, snap: &str, wal: &str) -> Result<Option<V2Keys>, TaskError> {
+async fn search(host: HostHandle<'_>, snap: &str, wal: &str) -> Result<Option<V2Keys>, TaskError> {
     let script = V2KeysScript { snap: &snap, wal: &wal, most: &MAX_PATHS }.text();
-    let connection = connections.get(host).await?;
+    let connection = host.connection().await?;
     let output = connection.run(Script::read_only("look for v2 keys", &script)).await?;
     Ok(V2Keys::read(&String::from_utf8_lossy(&output)))
 }

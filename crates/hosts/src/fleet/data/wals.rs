@@ -1,14 +1,13 @@
 //! Reads the newest WAL files of the members.
 
 use crate::fleet::scripts::ReadWalScript;
-use crate::fleet::{Connections, FactsCache, TaskError};
+use crate::fleet::{FactsCache, HostHandle, TaskError};
 use crate::host::{Connection, Script, should_compress_download};
 use data_encoding::HEXLOWER;
 use etcd::snapshot::gzip;
 use etcd::wal::Wal;
 use futures::future::join_all;
 use model::host::HostLayout;
-use model::inventory::Host;
 use sha2::{Digest as _, Sha256};
 use std::collections::BTreeMap;
 use std::io::Read as _;
@@ -47,9 +46,9 @@ struct WalFilePart {
 
 /// Reads the newest file of each member's write-ahead log, and skips those that cannot be read. If hosts withhold their files,
 /// the result also has the first such refusal.
-pub async fn read_all_wals(connections: &Connections, facts_cache: &FactsCache) -> MemberWals {
+pub async fn read_all_wals(facts_cache: &FactsCache) -> MemberWals {
     let hosts = facts_cache.hosts();
-    let results = join_all(hosts.iter().map(|host| read_member_wal(connections, facts_cache, host))).await;
+    let results = join_all(hosts.iter().map(|host| read_member_wal(facts_cache.at(host)))).await;
     let mut wals = MemberWals::default();
     for (host, result) in hosts.iter().zip(results) {
         match result {
@@ -75,27 +74,19 @@ pub async fn read_all_wals(connections: &Connections, facts_cache: &FactsCache) 
 }
 
 /// Reads the newest file of the write-ahead log of the host's member. `None` if the host has no such file.
-pub async fn read_member_wal(
-    connections: &Connections,
-    facts_cache: &FactsCache,
-    host: &Host,
-) -> Result<Option<Wal>, TaskError> {
-    let facts = facts_cache.get_or_observe(host).await?;
+pub async fn read_member_wal(host: HostHandle<'_>) -> Result<Option<Wal>, TaskError> {
+    let facts = host.facts().await?;
     if facts.data.is_none() {
         return Ok(None);
     }
-    read_wal_in_folder(connections, host, &HostLayout::of(host).wal).await
+    read_wal_in_folder(host, &HostLayout::of(&host).wal).await
 }
 
 /// Reads the newest write-ahead log file in a folder of the host, in parts, since a script's output is limited.
 /// `None` if the folder has no such file, or its name or the host's output is malformed.
-pub async fn read_wal_in_folder(
-    connections: &Connections,
-    host: &Host,
-    folder: &str,
-) -> Result<Option<Wal>, TaskError> {
-    let connection = connections.get(host).await?;
-    let link = connections.find_link(host).ok_or_else(|| TaskError::unobserved(host))?;
+pub async fn read_wal_in_folder(host: HostHandle<'_>, folder: &str) -> Result<Option<Wal>, TaskError> {
+    let connection = host.connection().await?;
+    let link = host.facts_cache.connections.find_link(&host).ok_or_else(|| TaskError::unobserved(&host))?;
     let file = NewestWalFile { connection: &connection, folder };
     let mut progress = link.known_wal.lock().await.clone();
     if let Some(known) = &progress

@@ -11,7 +11,8 @@ use std::time::Duration;
 /// The maximum duration of a start that makes progress, as a multiple of `--health-timeout`.
 pub const LONGEST: u32 = 10;
 
-#[derive(Debug, thiserror::Error)]
+#[derive(Debug, thiserror::Error, strum::IntoStaticStr)]
+#[strum(serialize_all = "kebab-case", prefix = "change.")]
 #[allow(missing_docs, reason = "the messages say it")]
 pub enum TurnError {
     /// etcd was started, and has exited.
@@ -91,6 +92,10 @@ fn explanation(why: Option<&Why>) -> String {
 }
 
 impl Explain for TurnError {
+    fn kind(&self) -> &'static str {
+        self.into()
+    }
+
     fn hint(&self) -> Option<String> {
         Some(match self {
             Self::RolledBack { cause } | Self::Untouched { cause } => return cause.hint(),

@@ -1,6 +1,6 @@
 //! Observes each host when its facts are first needed, and keeps them until the host changes.
 
-use crate::fleet::{Connections, Controller, TaskError, read_cluster_from_database};
+use crate::fleet::{Connections, Controller, HostHandle, TaskError, read_cluster_from_database};
 use crate::host::{HostError, Observer};
 use common::boxed;
 use etcd::identity::MemberId;
@@ -22,7 +22,7 @@ use tokio::sync::Mutex;
 pub struct FactsCache {
     inventory: Arc<Inventory>,
     controller: Arc<Controller>,
-    connections: Arc<Connections>,
+    pub(in crate::fleet) connections: Arc<Connections>,
     /// By the name of the host.
     entries: BTreeMap<String, Arc<CachedHost>>,
     epoch: AtomicU64,
@@ -77,6 +77,11 @@ impl FactsCache {
             entries,
             epoch: AtomicU64::new(0),
         }
+    }
+
+    /// Returns the handle of one host.
+    pub fn at<'a>(&'a self, host: &'a Host) -> HostHandle<'a> {
+        HostHandle { entry: host, facts_cache: self }
     }
 
     /// All hosts that this cache covers, observed or not, in the order of the inventory.

@@ -2,7 +2,7 @@
 
 use super::compare::RETRY_PAUSE;
 use crate::fleet::events::report_progress;
-use crate::fleet::{FactsCache, HealthCache, TaskError};
+use crate::fleet::{FactsCache, HealthCache, HostHandle, TaskError};
 use model::cluster::health::{ClusterHealth, HealthIssue};
 use model::inventory::Host;
 use report::Reporter;
@@ -36,7 +36,7 @@ pub async fn wait_for_starting_members(
 async fn find_starting_host<'a>(facts_cache: &'a FactsCache, health: &ClusterHealth) -> Option<&'a Host> {
     let mut starting_host = None;
     for host in facts_cache.hosts() {
-        if is_out_of_service(health, host) && is_unit_starting_or_started(facts_cache, host).await {
+        if is_out_of_service(health, host) && is_unit_starting_or_started(facts_cache.at(host)).await {
             starting_host = Some(host);
         }
     }
@@ -51,9 +51,9 @@ fn is_out_of_service(health: &ClusterHealth, host: &Host) -> bool {
 
 /// Observes the host again, and returns whether systemd is starting etcd or has started it. False if the observation fails,
 /// or the process is suspended.
-async fn is_unit_starting_or_started(facts_cache: &FactsCache, host: &Host) -> bool {
-    facts_cache.mark_outdated(host).await;
-    let Ok(facts) = facts_cache.get_or_observe(host).await else { return false };
+async fn is_unit_starting_or_started(host: HostHandle<'_>) -> bool {
+    host.mark_facts_outdated().await;
+    let Ok(facts) = host.facts().await else { return false };
     if facts.runtime.is_halted() {
         return false;
     }

@@ -1,14 +1,13 @@
 //! Reads the symptoms in a member's log, of any size: from the journal, from a file, or from the log of a static pod.
 
 use crate::fleet::scripts::ExcerptScript;
-use crate::fleet::{Connections, TaskError};
+use crate::fleet::{HostHandle, TaskError};
 use crate::host::{Lines, Stream};
 use common::boxed;
 use common::error::ExitStatus;
 use etcd::symptom::{Event, WORDS};
 use flate2::write::GzDecoder;
 use model::host::{HostFacts, HostLayout};
-use model::inventory::Host;
 use ssh::Said;
 use std::io::Write as _;
 use std::ops::Range;
@@ -102,8 +101,7 @@ fn parse_timestamp(text: &str) -> Option<f64> {
 /// `period` is in seconds since 1970, by the host's clock. A log file, unlike the journal, may also yield lines outside of it.
 #[boxed(?Send)]
 pub async fn read_log_excerpts(
-    connections: &Connections,
-    host: &Host,
+    host: &HostHandle<'_>,
     facts: &HostFacts,
     period: Range<f64>,
     on_excerpt: &mut dyn FnMut(Excerpt),
@@ -112,13 +110,13 @@ pub async fn read_log_excerpts(
         unit: &HostLayout::of(host).unit,
         file: &host.log_file().unwrap_or_default(),
         account: &facts.data_user(host),
-        may_be_pod: &(host.is_read_only() || host.is_pod()),
+        may_be_pod: &host.supervisor().stays_with_other_tool(),
         since: &period.start.max(0.0).floor(),
         until: &period.end.max(0.0).ceil(),
         words: &WORDS.join("\n"),
     }
     .text();
-    let stream = connections.get(host).await?.stream("read the journal", &script).await?;
+    let stream = host.connection().await?.stream("read the journal", &script).await?;
     decode_excerpts(stream, on_excerpt).await
 }
 

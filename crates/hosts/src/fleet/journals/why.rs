@@ -1,6 +1,6 @@
 //! Reads the journals that may show why a member is not healthy.
 
-use crate::fleet::{Connections, FactsCache, HealthCache, TaskError, ports};
+use crate::fleet::{FactsCache, HealthCache, HostHandle, TaskError, ports};
 use crate::host::close_up;
 use common::boxed;
 use diagnosis::why::{Journal, Why, why};
@@ -16,22 +16,22 @@ const JOURNAL_LIMIT: Duration = Duration::from_secs(4);
 ///
 /// # Errors
 /// The host cannot be reached.
-pub async fn read_close_up(connections: &Connections, host: &Host) -> Result<CloseUp, TaskError> {
-    let connection = connections.get(host).await?;
-    Ok(close_up(&connection, &HostLayout::of(host), &ports(host)).await?)
+pub async fn read_close_up(host: HostHandle<'_>) -> Result<CloseUp, TaskError> {
+    let connection = host.connection().await?;
+    Ok(close_up(&connection, &HostLayout::of(&host), &ports(&host)).await?)
 }
 
 /// Finds out within a few seconds why the member on `unhealthy_host` is not healthy. Reads the journals of all hosts, since
 /// the cause may show only on a peer. `None` if no journal tells, or the host's facts or the cluster's health are unavailable.
 #[boxed(?Send)]
 pub async fn find_cause_in_journals(
-    connections: &Connections,
     facts_cache: &FactsCache,
     health_cache: &HealthCache,
     unhealthy_host: &Host,
 ) -> Option<Why> {
     let hosts = facts_cache.hosts();
-    let journal_reads = hosts.iter().map(|host| tokio::time::timeout(JOURNAL_LIMIT, read_close_up(connections, host)));
+    let journal_reads =
+        hosts.iter().map(|host| tokio::time::timeout(JOURNAL_LIMIT, read_close_up(facts_cache.at(host))));
     let (facts, journal_results) = tokio::join!(facts_cache.get_or_observe(unhealthy_host), join_all(journal_reads));
     let facts = facts.ok()?;
     let of_any_age = None;

@@ -1,11 +1,10 @@
 //! Calls a member as a client does that connects anew.
 
 use super::handshakes::{CallOutcome, NO_PADDING};
-use crate::fleet::{Connections, MemberCredentials};
+use crate::fleet::{HostHandle, MemberCredentials};
 use common::boxed;
 use etcd::api::Admission;
 use model::cluster::offer::Endpoint;
-use model::inventory::Host;
 use rpc::handshake::{Handshake, probe};
 use ssh::Tunnel;
 use std::time::Duration;
@@ -14,13 +13,12 @@ use std::time::Duration;
 /// Returns `Some(Ok(()))` if it can, `Some(Err(reason))` if it cannot, and `None` if the test is not possible from that host.
 #[boxed(?Send)]
 pub async fn test_endpoint(
-    connections: &Connections,
     credentials: &MemberCredentials,
-    from: &Host,
+    from: &HostHandle<'_>,
     endpoint: &Endpoint,
     limit: Duration,
 ) -> Option<CallOutcome> {
-    let ssh = connections.find_open_connection(from)?;
+    let ssh = from.find_open_connection()?;
     let address = endpoint.address.to_string();
     let open_tunnel = ssh.session().reach(&address, endpoint.port);
     let Ok(tunnel_result) = tokio::time::timeout(limit, open_tunnel).await else {

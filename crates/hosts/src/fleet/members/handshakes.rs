@@ -1,7 +1,7 @@
 //! Opens new connections as the members and their clients do: from a member's host, and with its certificate.
 
 use crate::fleet::certificates::member_certificate::load_peer_access;
-use crate::fleet::{Connections, Controller, FactsCache, Fleet, MemberClients};
+use crate::fleet::{Controller, FactsCache, Fleet, MemberClients};
 use common::boxed;
 use etcd::api::{Admission, CallError, MemberUrl};
 use futures::future::join_all;
@@ -28,7 +28,6 @@ pub async fn test_handshakes(fleet: &Fleet, host: &Host, staged_generation: Opti
     let Ok(health) = fleet.health_cache.get().await else { return Handshakes::new() };
     let peer_test = PeerHandshakeTest {
         controller: &fleet.controller,
-        connections: &fleet.connections,
         facts_cache: &fleet.facts_cache,
         health: &health,
         tested_host: host,
@@ -75,7 +74,6 @@ async fn call_as_client(clients: &MemberClients, host: &Host) -> Option<CallOutc
 /// A test of the connections between one member and its peers.
 struct PeerHandshakeTest<'a> {
     controller: &'a Controller,
-    connections: &'a Connections,
     facts_cache: &'a FactsCache,
     health: &'a ClusterHealth,
     tested_host: &'a Host,
@@ -93,8 +91,7 @@ impl PeerHandshakeTest<'_> {
     async fn test_calls_from(&self, caller: &Host) -> Handshakes {
         let is_under_test = caller.name == self.tested_host.name;
         let staged_generation = if is_under_test { self.staged_generation } else { None };
-        let access =
-            load_peer_access(self.controller, self.connections, self.facts_cache, caller, staged_generation).await;
+        let access = load_peer_access(self.controller, self.facts_cache.at(caller), staged_generation).await;
         // Without the caller's certificate and key, none of its calls can be tested.
         let Some(access) = &access else { return Handshakes::new() };
         let calls = self.list_callees_of(caller).into_iter().map(async |callee| {
@@ -119,7 +116,7 @@ impl PeerHandshakeTest<'_> {
     /// `None` if the port has no TLS, or the call fails for another reason than TLS.
     async fn call_peer(&self, caller: &Host, access: &Access, callee: &Host) -> Option<CallOutcome> {
         let url = self.find_peer_url_with_tls(callee).await?;
-        let ssh = self.connections.get(caller).await.ok()?;
+        let ssh = self.facts_cache.at(caller).connection().await.ok()?;
         let open_tunnel = ssh.session().reach(url.host(), url.port());
         let Ok(Ok(stream)) = tokio::time::timeout(self.limit, open_tunnel).await else { return None };
         match probe(stream, url.host(), Some(access), NO_PADDING, self.limit).await {

@@ -26,7 +26,7 @@ pub async fn ask_peer_port_for_hash(
 ) -> Result<Option<(KeyHash, i64)>, CallError> {
     let ssh = fleet.clients.open_ssh(host).await?;
     let facts = fleet.facts(host).await.map_err(|error| CallError::Ssh(common::error::line(&error)))?;
-    let access = match load_peer_access(&fleet.controller, &fleet.connections, &fleet.facts_cache, host, None).await {
+    let access = match load_peer_access(&fleet.controller, fleet.at(host), None).await {
         Some(access) => Some(access),
         None => download_active_peer_access(&ssh, &facts).await,
     };

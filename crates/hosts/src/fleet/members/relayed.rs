@@ -56,8 +56,7 @@ impl MemberClients {
     /// Finds out whether the member at `address` runs, when this machine cannot make a TLS handshake with it. The inventory's
     /// hosts call it with their own certificates. If it serves them, it runs, and only this machine lacks access.
     async fn ask_with_certificates_of_hosts(&self, address: &MemberAddress) -> RelayedAnswer {
-        let serves_hosts =
-            is_member_in_quorum(&self.connections, &self.facts_cache, &host_at(address), &address.url()).await;
+        let serves_hosts = is_member_in_quorum(&self.facts_cache, &host_at(address), &address.url()).await;
         if serves_hosts { RelayedAnswer::RunsButDeniesAccess } else { RelayedAnswer::NoHandshake }
     }
 

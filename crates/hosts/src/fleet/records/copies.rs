@@ -21,7 +21,7 @@ pub type LogsByHost = BTreeMap<String, Vec<Note>>;
 /// Reads the logs of the hosts that the run has observed. One that cannot be read is a warning.
 pub async fn read_logs_of_observed_hosts(fleet: &Fleet) -> LogsByHost {
     let hosts = fleet.facts_cache.observed_hosts().await;
-    let reads = hosts.iter().map(|(host, _)| read_host_log(&fleet.connections, &fleet.inventory.cluster, host));
+    let reads = hosts.iter().map(|(host, _)| read_host_log(&fleet.inventory.cluster, fleet.at(host)));
     let mut logs = LogsByHost::new();
     for ((host, _), read) in hosts.iter().zip(join_all(reads).await) {
         match read {

@@ -4,13 +4,12 @@
 //! missing. The file is the same for all controllers.
 
 use crate::fleet::scripts::AppendNoteScript;
-use crate::fleet::{Connections, TaskError};
+use crate::fleet::{HostHandle, TaskError};
 use crate::host::{Script, VISIBLE};
 use common::error::{ExitStatus, NewerFormat, StoredFormat};
 use common::shell::quote;
 use model::history::{Changes, Invocation, MAINTENANCE_COMMAND, SIZE_LIMIT};
 use model::host::RunName;
-use model::inventory::Host;
 use report::{cluster_folder, cut, one_line};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -219,13 +218,12 @@ fn make_append_script(file: &str, open_note: &str, copies: &str) -> String {
 /// # Errors
 /// The host cannot be reached.
 pub async fn read_host_log(
-    connections: &Connections,
     cluster_name: &str,
-    host: &Host,
+    host: HostHandle<'_>,
 ) -> Result<(Vec<Note>, Option<NewerFormat>), TaskError> {
     let log_path = file(cluster_name);
     let script = make_tail_script(&log_path);
-    let connection = connections.get(host).await?;
+    let connection = host.connection().await?;
     let content = connection.run(Script::read_only("read the log of runs", &script)).await?;
     let records = Note::all(&content);
     let newer_format = check_format(&log_path, &content).err();
@@ -237,12 +235,8 @@ pub async fn read_host_log(
 ///
 /// # Errors
 /// The host cannot be reached.
-pub async fn read_past_runs(
-    connections: &Connections,
-    cluster_name: &str,
-    host: &Host,
-) -> Result<Vec<Note>, TaskError> {
-    let (mut records, _newer_format) = read_host_log(connections, cluster_name, host).await?;
+pub async fn read_past_runs(cluster_name: &str, host: HostHandle<'_>) -> Result<Vec<Note>, TaskError> {
+    let (mut records, _newer_format) = read_host_log(cluster_name, host).await?;
     records.retain(|record| !record.is_mere_attempt() && !record.is_copy);
     Ok(records)
 }

@@ -122,7 +122,7 @@ async fn list_pending_keys<'f>(fleet: &'f Fleet, extent: DeployExtent<'_>) -> Ve
 
 /// Reads a host's history, and keeps it for the recorder's warning. If that fails, the deploy goes on with a warning, since it may be a rescue.
 async fn read_runs(fleet: &Fleet, host: &Host) -> Vec<PastRun> {
-    match read_host_log(&fleet.connections, &fleet.inventory.cluster, host).await {
+    match read_host_log(&fleet.inventory.cluster, fleet.at(host)).await {
         Ok((notes, _newer_format)) => {
             fleet.recorder.revert_check.remember_log(&notes);
             collect_runs(notes, &host.name)

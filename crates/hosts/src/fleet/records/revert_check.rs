@@ -3,7 +3,7 @@
 use super::host_log::Note;
 use super::last_inventory;
 use super::recorder::{RunState, deploys_inventory, locked};
-use crate::fleet::{Connections, FactsCache, HealthCache, read_past_runs};
+use crate::fleet::{FactsCache, HealthCache, read_past_runs};
 use futures::future::join_all;
 use model::cluster::Scope;
 use model::desired::config;
@@ -15,7 +15,6 @@ use std::sync::Arc;
 /// Finds out whether a deploy may revert later changes.
 pub(crate) struct RevertCheck {
     inventory: Arc<Inventory>,
-    connections: Arc<Connections>,
     facts_cache: Arc<FactsCache>,
     health_cache: Arc<HealthCache>,
     is_downgrade: bool,
@@ -27,7 +26,6 @@ impl RevertCheck {
     /// Prepares the check of whether the inventory of `scope` is an old copy. Contacts no host yet.
     pub(crate) fn new(
         scope: &Scope,
-        connections: &Arc<Connections>,
         facts_cache: &Arc<FactsCache>,
         health_cache: &Arc<HealthCache>,
         run_state: &Arc<RunState>,
@@ -35,7 +33,6 @@ impl RevertCheck {
         Self {
             run_state: run_state.clone(),
             inventory: scope.inventory.clone(),
-            connections: connections.clone(),
             facts_cache: facts_cache.clone(),
             health_cache: health_cache.clone(),
             is_downgrade: scope.downgrade,
@@ -71,7 +68,7 @@ impl RevertCheck {
         let remembered = locked(&self.run_state.last_read_log).take();
         let past_runs = match remembered {
             Some(past_runs) => past_runs,
-            None => read_past_runs(&self.connections, &self.inventory.cluster, host).await.ok()?,
+            None => read_past_runs(&self.inventory.cluster, self.facts_cache.at(host)).await.ok()?,
         };
         let changed_options = self.list_changed_options(host).await;
         let inventory_digest = last_inventory::digest(&self.inventory);
@@ -130,7 +127,7 @@ impl RevertCheck {
 
         // The hosts' logs of past runs show whether a joining host was a member before. An unreadable log counts as empty.
         let log_reads = observed_hosts.iter().map(async |(host, _)| {
-            let past_runs = read_past_runs(&self.connections, &self.inventory.cluster, host).await;
+            let past_runs = read_past_runs(&self.inventory.cluster, self.facts_cache.at(host)).await;
             (host.name.as_str(), past_runs.unwrap_or_default())
         });
         let past_runs_by_host = join_all(log_reads).await;

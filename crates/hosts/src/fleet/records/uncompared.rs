@@ -1,8 +1,8 @@
 //! Which restored members could be compared with nothing. Their hosts record that, since another run may finish the restore.
 
-use crate::fleet::Fleet;
+use crate::fleet::TaskError;
 use crate::fleet::scripts::{MarkUncomparedScript, ReadUncomparedScript};
-use crate::fleet::{Connections, TaskError};
+use crate::fleet::{Fleet, HostHandle};
 use crate::host::Script;
 use common::error::line;
 use futures::future::join_all;
@@ -12,7 +12,7 @@ use model::inventory::Host;
 pub async fn record_uncompared_members(fleet: &Fleet, uncompared: &[&Host]) {
     fleet.controller.uncompared.get_or_init(|| uncompared.iter().map(|host| host.name.clone()).collect());
     let marks = uncompared.iter().map(async |host| {
-        if let Err(error) = mark(&fleet.connections, host).await {
+        if let Err(error) = mark(fleet.at(host)).await {
             fleet.warn(&host.name, format!("could not record that its data was not compared: {}", line(&error)));
         }
     });
@@ -21,7 +21,7 @@ pub async fn record_uncompared_members(fleet: &Fleet, uncompared: &[&Host]) {
 
 /// Returns the hosts whose members an earlier run has opened without a comparison, and those that do not tell.
 pub async fn read_uncompared_members(fleet: &Fleet) -> Vec<String> {
-    let answers = fleet.inventory.hosts.iter().map(async |host| match is_marked(&fleet.connections, host).await {
+    let answers = fleet.inventory.hosts.iter().map(async |host| match is_marked(fleet.at(host)).await {
         Ok(is_marked) => is_marked.then(|| host.name.clone()),
         Err(error) => {
             fleet.warn(&host.name, format!("could not read whether its data was compared: {}", line(&error)));
@@ -31,14 +31,14 @@ pub async fn read_uncompared_members(fleet: &Fleet) -> Vec<String> {
     join_all(answers).await.into_iter().flatten().collect()
 }
 
-async fn mark(connections: &Connections, host: &Host) -> Result<(), TaskError> {
+async fn mark(host: HostHandle<'_>) -> Result<(), TaskError> {
     let script = MarkUncomparedScript { config: &host.paths.config }.text();
-    connections.get(host).await?.run(Script::new("record the missing comparison", &script)).await?;
+    host.connection().await?.run(Script::new("record the missing comparison", &script)).await?;
     Ok(())
 }
 
-async fn is_marked(connections: &Connections, host: &Host) -> Result<bool, TaskError> {
+async fn is_marked(host: HostHandle<'_>) -> Result<bool, TaskError> {
     let script = ReadUncomparedScript { config: &host.paths.config }.text();
-    let output = connections.get(host).await?.run(Script::read_only("look for a missing comparison", &script)).await?;
+    let output = host.connection().await?.run(Script::read_only("look for a missing comparison", &script)).await?;
     Ok(!output.is_empty())
 }

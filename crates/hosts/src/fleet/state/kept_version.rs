@@ -123,7 +123,7 @@ async fn read_last_installed_versions(fleet: &Fleet, cluster: &Cluster<'_>) -> V
         if !has_data {
             continue;
         }
-        match read_past_runs(&fleet.connections, &cluster.inventory.cluster, host).await {
+        match read_past_runs(&cluster.inventory.cluster, fleet.at(host)).await {
             Ok(runs) => versions.extend(find_last_installed_version(&runs)),
             Err(error) => failures.push((host, line(&error))),
         }

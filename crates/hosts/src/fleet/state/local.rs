@@ -2,7 +2,7 @@
 
 use crate::fleet::certificates::local_pki::inspect_pki_folder;
 use crate::fleet::users::read_common_names;
-use crate::fleet::{Connections, Controller, FactsCache, Fleet, TaskError, read_all_wals};
+use crate::fleet::{Controller, FactsCache, Fleet, TaskError, read_all_wals};
 use common::error::line;
 use etcd::snapshot::{Manifest, SnapshotStore};
 use etcd::wal::Wal;
@@ -44,9 +44,7 @@ impl Fleet {
     /// Reads the certificates, the backup job, the releases and the snapshots on this machine, as far as `needs` asks for them.
     async fn read_requested_files(&self, needs: Needs) -> Result<Local<'_>, TaskError> {
         let mut state = self.controller_state_without_files();
-        if let Some(pki) =
-            inspect_pki_folder(&self.inventory, &self.controller, &self.connections, &self.facts_cache, needs).await?
-        {
+        if let Some(pki) = inspect_pki_folder(&self.inventory, &self.controller, &self.facts_cache, needs).await? {
             state.pki = Fact::Known(pki);
         }
         if needs.backup_job {
@@ -58,7 +56,7 @@ impl Fleet {
         if needs.snapshots {
             let kept_snapshots = list_snapshots(&self.options.snapshots);
             // The members' write-ahead logs show whether a snapshot of a stopped cluster is up to date.
-            state.wals = Fact::Known(read_wals_to_compare(&self.connections, &self.facts_cache, &kept_snapshots).await);
+            state.wals = Fact::Known(read_wals_to_compare(&self.facts_cache, &kept_snapshots).await);
             state.kept = Fact::Known(kept_snapshots);
         }
         Ok(state)
@@ -135,14 +133,10 @@ fn list_snapshots(place: &SnapshotPlace) -> Vec<Manifest> {
 
 /// Reads the members' write-ahead logs, by host name. In a stopped cluster, only they show whether one of the `snapshots`
 /// is up to date. The result is empty if there is no snapshot, or a member runs.
-async fn read_wals_to_compare(
-    connections: &Connections,
-    facts_cache: &FactsCache,
-    snapshots: &[Manifest],
-) -> BTreeMap<String, Wal> {
+async fn read_wals_to_compare(facts_cache: &FactsCache, snapshots: &[Manifest]) -> BTreeMap<String, Wal> {
     if snapshots.is_empty() || facts_cache.current_facts().any(|(_, facts)| facts.unit.runs()) {
         return BTreeMap::new();
     }
     // Without a member's log, no snapshot counts as up to date.
-    read_all_wals(connections, facts_cache).await.by_host
+    read_all_wals(facts_cache).await.by_host
 }

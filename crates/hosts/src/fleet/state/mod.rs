@@ -15,8 +15,8 @@ use self::passes::SharedByPasses;
 use crate::fleet::events::{report_progress, warn_about_host};
 use crate::fleet::facts::membership::MembershipCache;
 use crate::fleet::{
-    Connections, Controller, Depth, FactsCache, FleetOptions, HealthCache, MemberClients, MemberCredentials,
-    RunRecorder, TaskError,
+    Connections, Controller, Depth, FactsCache, FleetOptions, HealthCache, HostHandle, MemberClients,
+    MemberCredentials, RunRecorder, TaskError,
 };
 use crate::host::Connection;
 use crate::probe::EarlyProbes;
@@ -81,6 +81,11 @@ impl Fleet {
     /// Reports a warning about a host, or about the controller.
     pub fn warn(&self, host: &str, message: String) {
         warn_about_host(&self.reporter, host, message);
+    }
+
+    /// Short for [`FactsCache::at`].
+    pub fn at<'a>(&'a self, host: &'a Host) -> HostHandle<'a> {
+        self.facts_cache.at(host)
     }
 
     /// Short for [`Connections::get`].

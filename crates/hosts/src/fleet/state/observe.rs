@@ -73,7 +73,7 @@ impl Fleet {
     /// Searches the files of crashing members for damage, and compares the data hashes of the serving members. The results go
     /// into the caches of facts and health. `since` is the earliest time from which the members' cached answers count.
     async fn check_data_integrity(&self, since: Option<Instant>) {
-        examine_crashing_members(&self.connections, &self.facts_cache, &self.health_cache).await;
+        examine_crashing_members(&self.facts_cache, &self.health_cache).await;
         // If the members cannot be asked, the error shows again where their health is needed.
         let _ = self.health_cache.ensure_hashes_are_compared(since).await;
     }
@@ -254,7 +254,7 @@ pub fn explain_missing_certificates(host: &Host, facts: &HostFacts) -> TaskError
 fn may_start_outdated_etcd(cluster: &Cluster<'_>, only_host: Option<&Host>, needs: Needs) -> bool {
     let is_concerned = |host: &Host| only_host.is_none_or(|only_host| only_host.name == host.name);
     let has_etcd_of_other_tool =
-        cluster.observed().any(|(host, facts)| is_concerned(host) && facts.installation().is_foreign());
+        cluster.observed().any(|(host, facts)| is_concerned(host) && !facts.supervisor().uses_our_programs());
     let may_roll_back_to_earlier_minor = needs.stored_version && cluster.keeps_earlier_minor();
     has_etcd_of_other_tool || may_roll_back_to_earlier_minor
 }

@@ -132,12 +132,11 @@ impl Fleet {
         let connections = Arc::new(Connections::new(&inventory, &reporter, &options, links, &shared.connection_rules));
         let facts_cache = Arc::new(FactsCache::new(&inventory, &controller, &connections, cached_hosts));
         let membership = MembershipCache::new(&facts_cache, scope.given_cluster(), &shared.founding);
-        let credentials =
-            Arc::new(MemberCredentials::new(&inventory, &options, &controller, &connections, &facts_cache));
+        let credentials = Arc::new(MemberCredentials::new(&inventory, &options, &controller, &facts_cache));
         let clients =
             Arc::new(MemberClients::new(&scope, &options, &connections, &facts_cache, &credentials, client_slots));
         let health_cache = Arc::new(HealthCache::new(&scope, &options, &facts_cache, &credentials, &clients));
-        let revert_check = RevertCheck::new(&scope, &connections, &facts_cache, &health_cache, &shared.run_state);
+        let revert_check = RevertCheck::new(&scope, &facts_cache, &health_cache, &shared.run_state);
         let recorder = RunRecorder {
             inventory: inventory.clone(),
             reporter: reporter.clone(),

@@ -26,7 +26,7 @@ impl Fleet {
         let host_failures = self.observe_hosts_within(limit).await;
         // A member that crashes gives no hash, so its files are checked instead. Any damage goes into its cached facts.
         if depth == Depth::Hashes {
-            examine_crashing_members(&self.connections, &self.facts_cache, &self.health_cache).await;
+            examine_crashing_members(&self.facts_cache, &self.health_cache).await;
         }
         let health = self.health_cache.compare_data_and_assess_health(depth).await;
         let controller_state = match self.read_controller_state(Needs::default()).await {

@@ -128,7 +128,7 @@ impl MissingSafeguards {
         let safeguards = choose_safeguards(cluster);
         let mut missing = Self::default();
         for (host, facts, present) in list_configured_members(cluster) {
-            if facts.installation().has_other_unit() || facts.installation().awaits_takeover() {
+            if !facts.supervisor().starts_by_our_unit() || facts.awaits_takeover() {
                 continue;
             }
             let wanted = fit_safeguards_to_member(&safeguards, host, facts);

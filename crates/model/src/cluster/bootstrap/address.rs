@@ -9,7 +9,7 @@ use std::net::IpAddr;
 /// Returns the peer URL in the options of the host's member. `None` if the options name no particular one.
 pub(super) fn read_configured_peer_url(facts: &HostFacts) -> Option<&str> {
     let environment = facts.config.environment.as_deref()?;
-    if !facts.installation().is_foreign() {
+    if facts.supervisor().uses_our_files() {
         return peer_url_in(environment);
     }
     // etcd reads the advertised URL only at its first start, so other tools may leave an old one in their options.

@@ -41,7 +41,8 @@ impl Damage {
 }
 
 /// What is wrong with a data directory.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, strum::IntoStaticStr)]
+#[strum(serialize_all = "kebab-case", prefix = "data.")]
 pub enum DataProblem {
     #[error("is not empty, but is no etcd data dir")]
     NotEtcd,

@@ -85,7 +85,7 @@ impl Found {
         };
         let mut restores = facts.restores.last.iter().chain(&facts.restores.previous).map(|restore| &restore.record);
         let restored = restores.find(|record| wal.is_some_and(|wal| wal.cluster.0 == record.cluster_id));
-        let adopted = if facts.installation().is_foreign() {
+        let adopted = if !facts.supervisor().uses_our_files() {
             host.adopted.map(|adopted| crate::cluster::pods::find_expected_cluster_id(adopted, facts))
         } else {
             None
@@ -146,7 +146,7 @@ impl Found {
 
     /// Whether the member serves from files that were deleted, so that it cannot start again.
     pub fn runs_without_files(host: &Host, facts: &HostFacts) -> bool {
-        let runs_ours = facts.login.uid == Some(0) && (facts.runs_active() || facts.installation().is_foreign());
+        let runs_ours = facts.login.uid == Some(0) && (facts.runs_active() || !facts.supervisor().uses_our_files());
         let lacks_files = !facts.can_start() || facts.runtime.holds_deleted_files;
         let is_data_elsewhere = || moved(&Self::on(host, facts)).iter().any(|error| error.problem.moves_data());
         runs_ours && facts.unit.ready() && lacks_files && !is_data_elsewhere()

@@ -3,10 +3,10 @@
 use crate::cluster::{Change, HostNode};
 use crate::desired::Desired;
 use crate::desired::config::options_in;
-use crate::host::facts::{DataFiles, Runtime, UnitOwner};
+use crate::host::facts::{DataFiles, Runtime};
 use crate::host::{
     API_SERVER, ApiServer, BINARIES, DropIns, FOUND, FileKind, FileState, HostFacts, HostLayout, Manifest, Process,
-    Release, UnitState, digest_of,
+    Release, Supervisor, UnitState, digest_of,
 };
 
 /// The predicted facts about the node's host after `change`.
@@ -18,7 +18,7 @@ pub fn after(node: &HostNode<'_>, change: Change) -> HostFacts {
             let release = Release { archive_sha256: desired.archive.sha256.clone(), whole: true };
             facts.releases.insert(desired.release_name(node.facts), release);
         }
-        (Change::Activate, _) if node.host.is_pod() => {
+        (Change::Activate, _) if node.host.supervisor().gets_files_from_kubeadm() => {
             crate::cluster::pods::forget_retirement(&mut facts);
             facts.config.join = crate::cluster::pods::build_join_file(node);
         }
@@ -55,7 +55,7 @@ pub fn after(node: &HostNode<'_>, change: Change) -> HostFacts {
         }
         _ => {}
     }
-    if node.host.is_pod() {
+    if !node.host.supervisor().uses_systemd() {
         move_manifests(&mut facts, change);
     }
     facts
@@ -109,11 +109,11 @@ fn activate(facts: &mut HostFacts, node: &HostNode<'_>, desired: &Desired) {
     if !facts.unit.is_masked() {
         facts.unit.load = "loaded".into();
     }
-    if facts.service.unit_owner != UnitOwner::Ours {
+    if facts.service.supervisor != Supervisor::OwnUnit {
         // A takeover puts the old unit's drop-ins aside.
         facts.service.drop_ins = DropIns::default();
     }
-    facts.service.unit_owner = UnitOwner::Ours;
+    facts.service.supervisor = Supervisor::OwnUnit;
     facts.retirement.destroyed = false;
 }
 
@@ -147,7 +147,7 @@ fn start(facts: &mut HostFacts, layout: &HostLayout) {
     };
     facts.service.start_blocks.clear();
     facts.runtime = Runtime::default();
-    let generation = if facts.installation().is_foreign() { Some(FOUND) } else { facts.config.active.as_deref() };
+    let generation = if !facts.supervisor().uses_our_files() { Some(FOUND) } else { facts.config.active.as_deref() };
     facts.process = Some(Process {
         generation: generation.map(|name| digest_of(name).to_owned()),
         variables: options_in(facts.config.environment.as_deref().unwrap_or_default()),

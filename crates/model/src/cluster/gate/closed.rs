@@ -6,7 +6,8 @@ use crate::cluster::space::NoRoom;
 use crate::host::OtherHost;
 use std::fmt;
 
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, strum::IntoStaticStr)]
+#[strum(serialize_all = "kebab-case", prefix = "gate.")]
 pub enum Closed {
     #[error("{0}")]
     Problem(Problem),

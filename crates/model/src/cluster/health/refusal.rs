@@ -5,7 +5,8 @@ use common::error::{ExitStatus, Explain};
 use etcd::api::UNNAMED;
 use etcd::identity::ClusterId;
 
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, strum::IntoStaticStr)]
+#[strum(serialize_all = "kebab-case", prefix = "denied.")]
 pub enum AccessDenial {
     /// The admin certificate has expired or is revoked, so another one was used.
     #[error("{problem}")]
@@ -36,6 +37,10 @@ impl AccessDenial {
 }
 
 impl Explain for AccessDenial {
+    fn kind(&self) -> &'static str {
+        self.into()
+    }
+
     fn hint(&self) -> Option<String> {
         Some(self.remedy().to_owned())
     }

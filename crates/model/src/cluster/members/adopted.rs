@@ -3,15 +3,16 @@
 use crate::cluster::bootstrap::wal_head;
 use crate::desired::addresses::{has_place_of, peer_url};
 use crate::desired::config::{CLUSTER, found_environment, value_of};
-use crate::host::facts::UnitOwner;
-use crate::host::{FOUND, HostFacts, HostLayout, Process, Started, UnitState, digest_of, is_ours};
-use crate::inventory::{Adopted, Host, Supervisor};
+use crate::host::{
+    FOUND, HostFacts, HostLayout, OtherUnit, Process, Started, Supervisor, UnitState, digest_of, is_ours,
+};
+use crate::inventory::{Adopted, Host};
 use etcd::options::{environment_name, match_effect_of_file, started};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Whether the inventory only guesses the options and the files of the host's member.
 pub fn is_guessed(host: &Host, facts: &HostFacts) -> bool {
-    host.adopted.is_some_and(|adopted| adopted.unread) && facts.has_wal() && facts.installation().is_foreign()
+    host.adopted.is_some_and(|adopted| adopted.unread) && facts.has_wal() && !facts.supervisor().uses_our_files()
 }
 
 /// The options of a process, with etcd's defaults for its name and its URLs.
@@ -92,26 +93,25 @@ fn variables(host: &Host, started: &Started) -> BTreeSet<String> {
     options.iter().map(|(name, value)| format!("{}={value}", environment_name(name))).collect()
 }
 
-fn unit_owner(adopted: Adopted, facts: &HostFacts) -> UnitOwner {
-    if adopted.read_only {
-        return UnitOwner::ReadOnly;
-    }
-    if adopted.supervisor == Supervisor::StaticPod {
-        return UnitOwner::Kubelet;
+fn find_supervisor(host: &Host, facts: &HostFacts) -> Supervisor {
+    if host.supervisor().stays_with_other_tool() {
+        return host.supervisor();
     }
     let is_our_unit = facts.service.unit_text.as_deref().is_some_and(is_ours);
     let has_other_unit = facts.unit.is_loaded() && !is_our_unit;
-    let is_foreign = match facts.config.active.as_deref() {
+    let awaits_takeover = match facts.config.active.as_deref() {
         None => !is_our_unit,
         Some(FOUND) => has_other_unit,
         // After `destroy`, a package's unit is there again, and nothing is left to return to.
         Some(_) if facts.generation().is_none_or(|active| active.sha256("etcd.service").is_none()) => {
             has_other_unit && facts.unit.runs()
         }
-        Some(_) if has_other_unit || facts.service.replaces.is_some() => return UnitOwner::Rewritten,
+        Some(_) if has_other_unit || facts.service.replaces.is_some() => {
+            return Supervisor::OtherUnit(OtherUnit::InPlaceOfOurs);
+        }
         Some(_) => false,
     };
-    if is_foreign { UnitOwner::Foreign } else { UnitOwner::Ours }
+    if awaits_takeover { Supervisor::OtherUnit(OtherUnit::Adopted) } else { Supervisor::OwnUnit }
 }
 
 /// Whether a member that etcd-ha has set up for `cluster` still has its files, and something else has replaced its unit.
@@ -126,20 +126,21 @@ fn has_unit_in_place_of_ours(host: &Host, cluster: &str, facts: &HostFacts) -> b
 /// Describes an adopted member of the cluster with this name like one of ours. Any other etcd stays foreign.
 #[must_use]
 pub fn recognized(host: &Host, cluster: &str, mut facts: HostFacts) -> HostFacts {
-    if host.is_pod() {
+    if !host.supervisor().uses_systemd() {
         super::pods::complete_facts_of_pod(&mut facts);
     }
-    let Some(adopted) = host.adopted.filter(|adopted| host.is_pod() || is_member(host, *adopted, cluster, &facts))
+    let Some(adopted) =
+        host.adopted.filter(|adopted| !host.supervisor().uses_systemd() || is_member(host, *adopted, cluster, &facts))
     else {
         facts.service.started = None;
         if host.adopted.is_none() && has_unit_in_place_of_ours(host, cluster, &facts) {
-            facts.service.unit_owner = UnitOwner::Rewritten;
+            facts.service.supervisor = Supervisor::OtherUnit(OtherUnit::InPlaceOfOurs);
         }
         return facts;
     };
-    facts.service.unit_owner = unit_owner(adopted, &facts);
+    facts.service.supervisor = find_supervisor(host, &facts);
     let variables = facts.service.started.as_ref().map(|started| variables(host, started));
-    if facts.installation().is_foreign() {
+    if !facts.supervisor().uses_our_files() {
         for name in ["ca", "peer-ca", "server", "peer"] {
             let source = facts.tls.sources.get(&format!("{name}.pem"));
             facts.tls.certificates.extend(source.map(|source| (name.to_owned(), source.certificates.clone())));

@@ -43,7 +43,7 @@ impl<'a> Cluster<'a> {
         let node = self.node(host);
         let is_unused = |facts: &HostFacts| {
             let is_blank =
-                facts.config.active.is_none() && facts.releases.is_empty() && !facts.installation().is_foreign();
+                facts.config.active.is_none() && facts.releases.is_empty() && facts.supervisor().uses_our_files();
             !facts.has_wal() && (is_blank || !facts.retirement.successors.is_empty())
         };
         node.facts().is_unknown_or(is_unused) && node.listed() == Fact::Known(None)

@@ -4,8 +4,8 @@ use crate::cluster::bootstrap::wal_head;
 use crate::cluster::health::HealthIssue;
 use crate::cluster::{Cluster, HostNode, MemberState};
 use crate::desired::join_file;
-use crate::host::{API_SERVER, ApiServer, HostFacts, Manifest, Stage, Started, StaticPod};
-use crate::inventory::{Adopted, Host, Supervisor};
+use crate::host::{API_SERVER, ApiServer, HostFacts, Manifest, Stage, Started, StaticPod, Supervisor};
+use crate::inventory::{Adopted, Host};
 use etcd::identity::ClusterId;
 
 /// Completes the facts about a member's pod, so that the decisions for units apply to it.
@@ -53,7 +53,7 @@ pub(crate) fn forget_retirement(facts: &mut HostFacts) {
 /// comes from a restore by etcd-ha or from its undo. The inventory gets that ID only at the end of the run.
 #[must_use]
 pub fn find_expected_cluster_id(adopted: Adopted, facts: &HostFacts) -> ClusterId {
-    if adopted.supervisor == Supervisor::StaticPod
+    if adopted.supervisor == Supervisor::Kubelet
         && let Some(wal) = wal_head(facts)
         && is_explained_by_last_restore(wal.cluster, facts)
     {

@@ -26,7 +26,8 @@ pub enum Order {
 }
 
 /// The member cannot move to the other host.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, strum::IntoStaticStr)]
+#[strum(serialize_all = "kebab-case", prefix = "replace.")]
 pub enum Refused {
     #[error("`--with` needs a name and an address, since the inventory has no host `{0}`")]
     NoAddress(String),

@@ -4,7 +4,8 @@ use crate::cluster::changes::change::Change;
 use crate::host::{HostFacts, Installation};
 
 /// Why most changes are refused.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, strum::IntoStaticStr)]
+#[strum(serialize_all = "kebab-case", prefix = "adoption.")]
 pub enum Restriction {
     #[error("the cluster is adopted for reading only")]
     ReadOnly,

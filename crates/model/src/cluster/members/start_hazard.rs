@@ -6,7 +6,7 @@
 use super::adopted::options_of;
 use crate::cluster::{Cluster, HostNode};
 use crate::desired::served::is_on;
-use crate::host::{HostFacts, Installation, Started};
+use crate::host::{HostFacts, OtherUnit, Started, Supervisor};
 use etcd::options::Options;
 use semver::Version;
 
@@ -46,7 +46,7 @@ impl StartHazard {
 /// Returns why the host's unit must not be started or restarted. `None` if that is safe, or the unit is etcd-ha's own.
 #[must_use]
 pub fn find_start_hazard(node: &HostNode<'_>) -> Option<StartHazard> {
-    let is_pod_without_data = node.host.is_pod() && !node.facts.can_start();
+    let is_pod_without_data = !node.host.supervisor().uses_systemd() && !node.facts.can_start();
     if is_pod_without_data || (is_run_by_adopted_unit(node.facts) && !node.facts.has_data()) {
         return Some(StartHazard::NoData);
     }
@@ -79,12 +79,9 @@ pub fn find_hazard_in_unit(node: &HostNode<'_>) -> Option<StartHazard> {
 /// Whether another tool's unit has started the member's present process, if there is one, and starts the next one.
 #[must_use]
 pub fn is_run_by_adopted_unit(facts: &HostFacts) -> bool {
-    match facts.installation() {
-        Installation::Foreign { runs: true } => true,
-        // In the rollback of a takeover, the old unit is back while the process is still from etcd-ha's files.
-        Installation::Foreign { runs: false } => facts.running_generation().is_none(),
-        _ => false,
-    }
+    // In the rollback of a takeover, the old unit is back while the process is still from etcd-ha's files.
+    let runs_our_files = facts.running_generation().is_some() && !facts.runs_as_found();
+    facts.supervisor() == Supervisor::OtherUnit(OtherUnit::Adopted) && !runs_our_files
 }
 
 /// Returns how an adopted unit would start etcd now. If the unit does not show that, its running process is the best guess.

@@ -42,7 +42,7 @@ impl Cluster<'_> {
     /// The release with which the members are taken over. `None` if all of them are ours, or run a version before 3.4.
     #[must_use]
     pub fn found_version(&self) -> Option<Version> {
-        if !self.observed().any(|(_, facts)| facts.installation().awaits_takeover()) {
+        if !self.observed().any(|(_, facts)| facts.awaits_takeover()) {
             return None;
         }
         let members: Vec<Runs> = self.inventory.hosts.iter().filter_map(|host| self.program_version(host)).collect();

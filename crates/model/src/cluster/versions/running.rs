@@ -16,7 +16,7 @@ pub fn member_version(host: &str, members: Option<&ClusterHealth>, facts: Option
         return Some(Runs { version, answers: true });
     }
     let facts = facts.filter(|facts| facts.data.is_some())?;
-    let found = facts.service.started.as_ref().filter(|_| facts.installation().is_foreign());
+    let found = facts.service.started.as_ref().filter(|_| !facts.supervisor().uses_our_programs());
     let version = found.and_then(|started| started.version.clone()).or_else(|| facts.active_version())?;
     Some(Runs { version, answers: false })
 }
@@ -31,7 +31,7 @@ impl Cluster<'_> {
             // The program of another unit may never have run with this data.
             if let Some(found) = &found
                 && !runs.answers
-                && facts.is_some_and(|facts| facts.installation().is_foreign())
+                && facts.is_some_and(|facts| !facts.supervisor().uses_our_programs())
             {
                 runs.version.clone_from(found);
             }

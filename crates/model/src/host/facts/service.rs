@@ -1,13 +1,13 @@
 //! The facts about the processes and units of etcd on a host.
 
-use crate::host::{ConnectionMarks, DropIns, SpecRecord, StartBlock, Started};
+use crate::host::{ConnectionMarks, DropIns, SpecRecord, StartBlock, Started, Supervisor};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// How the member is started, and how its start goes.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Service {
     /// Decisions use [`HostFacts::installation`](super::HostFacts::installation).
-    pub unit_owner: UnitOwner,
+    pub supervisor: Supervisor,
     /// The manifests, if the inventory is of a cluster of kubeadm.
     pub pod: Option<Box<crate::host::StaticPod>>,
     /// The unit file's content.
@@ -82,20 +82,4 @@ pub struct Process {
     pub generation: Option<String>,
     /// Its environment variables of interest, as `NAME=value`.
     pub variables: BTreeSet<String>,
-}
-
-/// Whose unit starts the member the next time.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub enum UnitOwner {
-    /// The unit is ours, or the host has no member of the inventory's cluster.
-    #[default]
-    Ours,
-    /// The member is adopted, and awaits its takeover.
-    Foreign,
-    /// The member is adopted, and something else keeps managing it.
-    ReadOnly,
-    /// The member is a static pod of kubeadm, which etcd-ha may stop and start.
-    Kubelet,
-    /// Another unit has taken the place of ours since the takeover.
-    Rewritten,
 }

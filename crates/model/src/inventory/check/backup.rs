@@ -16,7 +16,7 @@ impl Checker<'_> {
     pub(super) fn backup(&mut self, written: schema::Backup, defaults: &Defaults, hosts: &[Host]) -> BackupSettings {
         let is_turned_off = written.schedule.at.as_ref().is_some_and(|schedule| schedule.value == NO_SCHEDULE);
         // Another tool decides what runs beside kubeadm's pods, and beside members that etcd-ha only reads.
-        let is_managed = !hosts.iter().any(|host| host.is_pod() || host.is_read_only());
+        let is_managed = !hosts.iter().any(|host| host.supervisor().stays_with_other_tool());
         let is_default_job = written.schedule.at.is_none() && is_managed;
         let has_own_schedule = written.schedule.at.is_some() && !is_turned_off;
         if let Some(schedule) = &written.schedule.at

@@ -1,7 +1,8 @@
 //! The keys for clusters that differ from those that etcd-ha would set up.
 
 use super::checker::Checker;
-use crate::inventory::model::{Adopted, Supervisor};
+use crate::host::Supervisor;
+use crate::inventory::model::Adopted;
 use crate::inventory::tls::{CertificateFiles, Tls};
 use crate::inventory::{rules, schema};
 use crate::yaml::{At, Field, Texts};
@@ -19,8 +20,8 @@ impl Checker<'_> {
         }
         let read_only = written.read_only.value().unwrap_or_default();
         let supervisor = match written.managed_by.value() {
-            Some(schema::Manager::Kubeadm) if !read_only => Supervisor::StaticPod,
-            _ => Supervisor::Unit,
+            Some(schema::Manager::Kubeadm) if !read_only => Supervisor::Kubelet,
+            _ => Supervisor::OwnUnit,
         };
         Some(Adopted { cluster_id: cluster_id?, read_only, unread: false, supervisor })
     }

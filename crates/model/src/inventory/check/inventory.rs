@@ -78,7 +78,7 @@ pub(in crate::inventory) fn check(
     checker.warnings.extend(member_count(hosts.len()));
     if let Some(rewind) = &backup.rewind.at
         && rewind.value
-        && hosts.iter().any(|host| host.is_pod())
+        && hosts.iter().any(|host| host.supervisor().gets_files_from_kubeadm())
     {
         let help = "delete the key; `etcd-ha undelete` works without it";
         checker.refuse(&rewind.span, "`backup.rewind` changes etcd's settings, which are kubeadm's", help);

@@ -170,7 +170,10 @@ impl MemberSpec {
     fn keys(&self) -> BTreeMap<String, String> {
         let mut keys = BTreeMap::new();
         add_keys("", &self.to_value(), &mut keys);
-        keys.retain(|key, _| !INTERNAL.contains(&key.as_str()));
+        keys.retain(|key, _| !INTERNAL.contains(&key.as_str()) && !key.starts_with("clients."));
+        for (name, client) in &self.shared.clients {
+            keys.insert(format!("clients.{name}"), client.to_string());
+        }
         if self.shared.backup.job.as_ref().is_some_and(|job| job.is_default) {
             keys.insert("backup.schedule".to_owned(), format!("{DEFAULT_SCHEDULE} (default)"));
         }

@@ -1,5 +1,6 @@
 //! The keys of a spec that are the same for all members.
 
+use super::client::{ClientSpec, read_clients};
 use crate::inventory::backup::{BackupSettings, BackupTarget, Place, Retention};
 use crate::inventory::model::{ClientNetworks, Firewall, Inventory};
 use crate::inventory::rules;
@@ -24,9 +25,9 @@ pub struct SharedSpec {
     auto_maintain: Option<bool>,
     /// The keys for certificates that are issued later. They are only shown.
     pub pki: BTreeMap<String, String>,
-    /// A summary of each declared client. It can refuse a deploy, but a host's record never decides a right.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub clients: BTreeMap<String, String>,
+    /// The declared clients. They can refuse a deploy, but a host's record never decides a right.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty", deserialize_with = "read_clients")]
+    pub clients: BTreeMap<String, ClientSpec>,
     /// It is only shown.
     #[serde(default, rename = "auth.enabled", skip_serializing_if = "Option::is_none")]
     pub auth_enabled: Option<bool>,
@@ -173,7 +174,12 @@ impl SharedSpec {
             backup,
             auto_maintain: if inventory.auto_maintain { None } else { Some(false) },
             pki: pki_keys(&inventory.pki),
-            clients: inventory.users.clients.iter().map(|client| (client.name.clone(), client.summarize())).collect(),
+            clients: inventory
+                .users
+                .clients
+                .iter()
+                .map(|client| (client.name.clone(), ClientSpec::of(client)))
+                .collect(),
             auth_enabled: inventory.users.auth_enabled,
         }
     }

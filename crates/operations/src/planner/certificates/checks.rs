@@ -7,7 +7,7 @@ use crate::request::CertificateAction;
 use crate::tasks::same_trust;
 use diagnosis::cause::Obstacle;
 use diagnosis::fitness::data_problems;
-use diagnosis::refusal::CertificateObstacle;
+use diagnosis::refusal::{CertificateObstacle, RotationObstacle};
 use diagnosis::rules::expired_certificates_hide_quorum;
 use hosts::fleet::TaskError;
 use model::cluster::bootstrap::DataProblem;
@@ -69,7 +69,7 @@ fn check_folder_after_aborted_rotation(
 fn refuse_rotation_of_other_folder(cluster: &Cluster<'_>) -> Result<(), Halt> {
     let Fact::Known(pki_folder) = &cluster.local.pki else { return Ok(()) };
     if cluster.has_other_rotation(pki_folder) {
-        return Err(Obstacle::OtherRotation { since: pki_folder.since() }.into());
+        return Err(RotationObstacle::OtherRotation { since: pki_folder.since() }.into());
     }
     Ok(())
 }
@@ -140,7 +140,7 @@ pub(super) fn require_settled_cluster(cluster: &Cluster<'_>) -> Result<(), Halt>
         for node in cluster.nodes() {
             node.facts().required().map_err(TaskError::from)?;
         }
-        return Err(Obstacle::NoMembers.into());
+        return Err(RotationObstacle::NoMembers.into());
     }
     refuse_mixed_versions(cluster)
 }
@@ -165,7 +165,7 @@ pub(super) fn require_trust_change_reaches_all(cluster: &Cluster<'_>, hosts: &[H
     if let Some(silent_host) = hosts.iter().find(|host| !cluster.node(host).is_observed()) {
         // Tells the refusal whether it may advise removing the silent host.
         let can_remove = !needs_new_ca_to_remove_members(cluster);
-        return Err(Obstacle::HostWouldMissChange { host: silent_host.name.clone(), can_remove }.into());
+        return Err(RotationObstacle::HostWouldMissChange { host: silent_host.name.clone(), can_remove }.into());
     }
     // A machine that needs a new CA first can rebuild no member.
     if !needs_new_ca_to_remove_members(cluster) {
@@ -173,10 +173,10 @@ pub(super) fn require_trust_change_reaches_all(cluster: &Cluster<'_>, hosts: &[H
     }
     let mut members_outside_inventory = cluster.members.iter().flat_map(|health| health.unknown_members());
     if let Some(member) = members_outside_inventory.next() {
-        return Err(Obstacle::OutsiderWouldMissChange { name: member.name.clone() }.into());
+        return Err(RotationObstacle::OutsiderWouldMissChange { name: member.name.clone() }.into());
     }
     if list_members_with_data(cluster).into_iter().any(would_undo_return_to_foreign_unit) {
-        return Err(Obstacle::UndoWouldTrustOld.into());
+        return Err(RotationObstacle::UndoWouldTrustOld.into());
     }
     Ok(())
 }

@@ -12,8 +12,7 @@ use crate::planner::pass::{Draft, Step};
 use crate::planner::repair::build_deployed_inventory;
 use crate::playbook::Recipe;
 use crate::tasks::ChangePki;
-use diagnosis::cause::Obstacle;
-use diagnosis::refusal::CertificateObstacle;
+use diagnosis::refusal::{CertificateObstacle, RotationObstacle};
 use diagnosis::rules::expired_certificates_hide_quorum;
 use model::cluster::safeguards::reads_revocation_list;
 use model::cluster::{Cluster, Fact, LocalPki};
@@ -50,14 +49,14 @@ pub(super) fn build_rollout_inventory(cluster: &Cluster<'_>) -> Result<Arc<Inven
         let Fact::Known(facts) = cluster.facts.of(&host.name) else { continue };
         // Only a deploy migrates the file layout of older etcd-ha releases, or changes a member's address.
         if facts.installation() == Installation::Layout1 {
-            return Err(Obstacle::OldLayout { host: host.name.clone() }.into());
+            return Err(RotationObstacle::OldLayout { host: host.name.clone() }.into());
         }
         if has_other_peer_url(facts, host) {
-            return Err(Obstacle::AddressPending { host: host.name.clone() }.into());
+            return Err(RotationObstacle::AddressPending { host: host.name.clone() }.into());
         }
     }
     if !inventory.hosts.iter().any(|host| host.tls.has_certificates()) {
-        return Err(Obstacle::NoCertificates.into());
+        return Err(RotationObstacle::NoCertificates.into());
     }
     Ok(Arc::new(inventory))
 }

@@ -15,8 +15,7 @@ use crate::planner::next_pass::Remark;
 use crate::planner::pass::{Draft, Edit};
 use crate::planner::planning::Planning;
 use crate::tasks::ChangePki;
-use diagnosis::cause::Obstacle;
-use diagnosis::refusal::{CertificateObstacle, REMOVE_CERTIFICATES};
+use diagnosis::refusal::{CertificateObstacle, REMOVE_CERTIFICATES, RotationObstacle};
 use model::cluster::Cluster;
 use model::host::HostFacts;
 use model::inventory::{Host, Inventory, without_certificates};
@@ -35,7 +34,7 @@ pub(super) fn plan_start_of_rotation(
 ) -> Result<Vec<Draft>, Halt> {
     match cluster.local.rotation {
         None => Ok(vec![plan_pki_change_or_rollout(cluster, evidence, &rollout, ChangePki::Enter(Stage::Trust))?]),
-        Some(Stage::Abort) => Err(Obstacle::Aborting.into()),
+        Some(Stage::Abort) => Err(RotationObstacle::Aborting.into()),
         // No client works with expired certificates, so there is no reason to pause then.
         Some(Stage::Clients) if !is_blocked_by_expiry(cluster) => {
             require_trust_change_reaches_all(cluster, &rollout.inventory.hosts)?;
@@ -58,8 +57,8 @@ pub(super) fn plan_finish_of_rotation(
             planning.remarks.push(Remark::Note(NO_ROTATION_NOTE.to_owned()));
             Ok(Vec::new())
         }
-        Some(Stage::Abort) => Err(Obstacle::Aborting.into()),
-        Some(Stage::Trust) => Err(Obstacle::ClientFilesMissing.into()),
+        Some(Stage::Abort) => Err(RotationObstacle::Aborting.into()),
+        Some(Stage::Trust) => Err(RotationObstacle::ClientFilesMissing.into()),
         Some(stage) => plan_next_rotation_stage(inventory, cluster, planning.evidence, rollout, stage),
     }
 }
@@ -77,7 +76,7 @@ pub(super) fn plan_abort_of_rotation(
         return Ok(Vec::new());
     };
     if matches!(stage, Stage::Switch | Stage::Drop) {
-        return Err(Obstacle::Switching.into());
+        return Err(RotationObstacle::Switching.into());
     }
     // An abort takes several calls of the planner. The first only records it in the PKI folder; later ones update the members.
     let record_abort = ChangePki::Enter(Stage::Abort);

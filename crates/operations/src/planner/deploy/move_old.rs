@@ -111,7 +111,7 @@ fn find_interrupted_migration(request: &Request, cluster: &Cluster<'_>) -> Optio
 /// reach could not be stopped.
 fn require_all_old_members(inventory: &Inventory, cluster: &Cluster<'_>) -> Result<(), Halt> {
     for host in &inventory.hosts {
-        let has_old_member = cluster.node(host).facts().is_known_and(|facts| facts.installation().is_foreign());
+        let has_old_member = cluster.node(host).facts().is_known_and(|facts| !facts.supervisor().uses_our_files());
         if !has_old_member {
             return Err(refused(AdoptionObstacle::OldMemberOutOfReach { name: host.name.clone() }));
         }

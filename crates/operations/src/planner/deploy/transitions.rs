@@ -113,7 +113,7 @@ fn find_served_tls(cluster: &Cluster<'_>, host: &Host) -> Option<Tls> {
 /// Whether the host has a member's data, and a configuration for that member.
 fn has_configured_member(facts: &HostFacts) -> bool {
     let has_environment_file = facts.config.environment.is_some();
-    let is_set_up_by_other_tool = facts.installation().is_foreign();
+    let is_set_up_by_other_tool = !facts.supervisor().uses_our_files();
     facts.has_wal() && (has_environment_file || is_set_up_by_other_tool)
 }
 

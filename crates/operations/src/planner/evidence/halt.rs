@@ -4,7 +4,7 @@ use super::Need;
 use crate::planner::repair::RepairChoices;
 use common::error::Explain;
 use diagnosis::cause::Obstacle;
-use diagnosis::refusal::Refusal;
+use diagnosis::refusal::{RecoveryObstacle, Refusal, RotationObstacle};
 use hosts::fleet::TaskError;
 use model::cluster::replacement::Refused;
 use model::cluster::restore::Unfinished;
@@ -57,5 +57,5 @@ fn in_words(error: impl Explain) -> TaskError {
     TaskError::explained(&error)
 }
 
-halt_from!(typed; Refusal, Obstacle, Restriction, Unfinished, ExpiredCa, Refused, health::AccessDenial);
+halt_from!(typed; Refusal, Obstacle, RecoveryObstacle, RotationObstacle, Restriction, Unfinished, ExpiredCa, Refused, health::AccessDenial);
 halt_from!(in_words; DocumentError, pki::PkiError, NoSuchHost);

@@ -28,7 +28,10 @@ const TURN_OFF_OTHER_TOOL: &str = "turn off the tool that set the members up, fo
 
 /// Returns the observed hosts of adopted members, which still have the systemd unit of another tool.
 pub(crate) fn find_adopted_hosts<'c>(cluster: &'c Cluster<'_>) -> Vec<(&'c Host, &'c HostFacts)> {
-    cluster.observed().filter(|(host, facts)| !host.is_pod() && facts.installation().is_foreign()).collect()
+    cluster
+        .observed()
+        .filter(|(host, facts)| host.supervisor().uses_systemd() && facts.supervisor().forbids_changes_to_files())
+        .collect()
 }
 
 /// Returns why etcd-ha must not change the cluster freely: it was adopted read-only, another tool has rewritten a unit, or members
@@ -41,20 +44,20 @@ pub(crate) fn find_restriction(cluster: &Cluster<'_>) -> Option<Restriction> {
         return None;
     }
     let file = cluster.inventory.shell_path();
-    let rewritten_hosts = list_hosts_by_installation(cluster, |installation| installation == Installation::Rewritten);
+    let rewritten_hosts = list_hosts_by_installation(cluster, Installation::Rewritten);
     if !rewritten_hosts.is_empty() {
         return Some(Restriction::Rewritten { hosts: rewritten_hosts, file });
     }
-    let adopted_hosts = list_hosts_by_installation(cluster, Installation::is_foreign);
+    let adopted_hosts = list_hosts_by_installation(cluster, Installation::OfOtherTool);
     if !adopted_hosts.is_empty() {
         return Some(Restriction::NotTakenOver { hosts: adopted_hosts, file });
     }
     None
 }
 
-/// Returns the names of the observed hosts whose installation of etcd passes the test.
-fn list_hosts_by_installation(cluster: &Cluster<'_>, is_wanted: fn(Installation) -> bool) -> Vec<String> {
-    let wanted_hosts = cluster.observed().filter(|(_, facts)| is_wanted(facts.installation()));
+/// Returns the names of the observed hosts that have this installation of etcd.
+fn list_hosts_by_installation(cluster: &Cluster<'_>, wanted: Installation) -> Vec<String> {
+    let wanted_hosts = cluster.observed().filter(|(_, facts)| facts.installation() == wanted);
     wanted_hosts.map(|(host, _)| host.name.clone()).collect()
 }
 
@@ -278,7 +281,7 @@ fn require_consent_to_takeover(take_over: TakeOver, cluster: &Cluster<'_>, evide
 
 /// Builds the refusal that names the members that are not taken over.
 pub(crate) fn refuse_without_takeover(cluster: &Cluster<'_>) -> Refusal {
-    let hosts = list_hosts_by_installation(cluster, Installation::is_foreign);
+    let hosts = list_hosts_by_installation(cluster, Installation::OfOtherTool);
     let cause = Cause::Restricted(Restriction::NotTakenOver { hosts, file: String::new() });
     Refusal::of(cause)
 }

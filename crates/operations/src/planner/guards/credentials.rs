@@ -19,7 +19,7 @@ use model::inventory::{Host, MemberSpec};
 pub(crate) fn needs_unobtainable_certificates(cluster: &Cluster<'_>, host: &Host) -> bool {
     let uses_certificates = host.tls.has_certificates();
     // A pod has kubeadm's certificates.
-    if !uses_certificates || host.is_pod() {
+    if !uses_certificates || host.supervisor().gets_files_from_kubeadm() {
         return false;
     }
     let is_pki_folder_lost_or_outdated = cluster.unfit_folder().is_some();

@@ -59,7 +59,7 @@ fn find_pending_work_of_kubeadm(cluster: &Cluster<'_>) -> Option<KubeadmsWork> {
         return Some(KubeadmsWork::Access);
     }
     for (host, facts) in cluster.observed() {
-        let has_manifest = facts.managed_pod().is_some_and(|pod| pod.manifest != Manifest::Missing);
+        let has_manifest = facts.pod_of_kubelet().is_some_and(|pod| pod.manifest != Manifest::Missing);
         if !has_manifest && !facts.has_wal() {
             return Some(KubeadmsWork::NewNode { name: host.name.clone() });
         }

@@ -86,7 +86,8 @@ fn require_own_writes_given_up(planning: &mut Planning<'_>, host: &Host) -> Resu
 /// Whether the user has chosen to lose the writes that only `host` has: with `--discard-writes`, or by an earlier restore of the
 /// cluster without this host.
 fn has_user_given_up_own_writes(request: &Request, cluster: &Cluster<'_>, host: &Host, comparison: &OwnWrites) -> bool {
-    let is_empty_pod = host.is_pod() && model::cluster::pods::has_founded_empty_cluster(cluster, host);
+    let is_empty_pod =
+        host.supervisor().gets_files_from_kubeadm() && model::cluster::pods::has_founded_empty_cluster(cluster, host);
     if request.discards_writes || (is_empty_pod && matches!(comparison, OwnWrites::Found(_))) {
         return true;
     }

@@ -39,7 +39,7 @@ fn choose_version_to_install(cluster: &Cluster<'_>, target_host: Option<&str>) -
     let inventory_version = &cluster.inventory.version;
     let Some(deployed_version) = find_deployed_version(cluster, target_host) else { return inventory_version.clone() };
     // Members that another tool has set up may run a version that etcd-ha cannot install.
-    let has_member_of_other_tool = cluster.observed().any(|(_, facts)| facts.installation().is_foreign());
+    let has_member_of_other_tool = cluster.observed().any(|(_, facts)| !facts.supervisor().uses_our_programs());
     if has_member_of_other_tool && etcd::version::supported(&deployed_version).is_err() {
         return inventory_version.clone();
     }
@@ -66,7 +66,7 @@ fn find_deployed_version(cluster: &Cluster<'_>, target_host: Option<&str>) -> Op
 /// Returns the active version of etcd on the host, if it has a member with data that etcd-ha manages.
 fn find_version_of_managed_member(cluster: &Cluster<'_>, host_name: &str) -> Option<Version> {
     let facts = cluster.facts.of(host_name).required().ok()?;
-    let is_managed_by_etcd_ha = !facts.installation().is_foreign();
+    let is_managed_by_etcd_ha = facts.supervisor().uses_our_programs();
     if facts.has_data() && is_managed_by_etcd_ha {
         return facts.active_version();
     }
@@ -88,8 +88,9 @@ pub(crate) fn with_deployed_hosts(cluster: &Cluster<'_>, mut inventory: Inventor
         let own = known.iter().find(|(other, _)| other.name == host.name);
         *host = own.map_or_else(|| like_others(host), |(_, deployed)| deployed.clone());
         // Before the takeover, the settings come from the inventory, which spells them for its own version.
-        let is_foreign = cluster.node(host).facts().is_known_and(|facts| facts.installation().is_foreign());
-        if is_foreign && inventory.version.minor != cluster.inventory.version.minor {
+        let has_settings_of_other_tool =
+            cluster.node(host).facts().is_known_and(|facts| !facts.supervisor().uses_our_files());
+        if has_settings_of_other_tool && inventory.version.minor != cluster.inventory.version.minor {
             host.settings = etcd::options::resolve(&inventory.version, &host.settings).settings;
         }
     }

@@ -78,9 +78,9 @@ pub(super) fn blocks_success(cluster: &Cluster<'_>, finding: &Finding) -> bool {
         Cause::BackupsFail | Cause::OldInventory { .. } | Cause::Outsider { serves: true } => false,
         // The last pass waits for the cluster's health.
         Cause::Disagreement | Cause::Unexplained { .. } => false,
-        Cause::NotEnabled => {
-            host.is_some_and(|host| cluster.node(host).facts().is_known_and(|facts| !facts.installation().is_foreign()))
-        }
+        Cause::NotEnabled => host.is_some_and(|host| {
+            cluster.node(host).facts().is_known_and(|facts| !facts.supervisor().forbids_changes_to_files())
+        }),
         Cause::Moved(_) => true,
         cause => finding.is_fault() || cause.is_of_access(),
     }

@@ -171,7 +171,7 @@ fn describe_writes_into_empty_cluster(
     evidence: &Evidence,
     host: &Host,
 ) -> Result<Option<Vec<String>>, Halt> {
-    if !host.is_pod() || !model::cluster::pods::has_founded_empty_cluster(cluster, host) {
+    if !host.supervisor().gets_files_from_kubeadm() || !model::cluster::pods::has_founded_empty_cluster(cluster, host) {
         return Ok(None);
     }
     let OwnWrites::Found(sides) = find_own_writes(cluster, evidence, host)? else { return Ok(None) };

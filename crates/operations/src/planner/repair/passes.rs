@@ -156,7 +156,11 @@ fn warn_of_hosts_without_member(cluster: &Cluster<'_>, findings: &[Finding], rem
     }
     for host in cluster.inventory.hosts.iter().filter(|host| cluster.is_pending(host)) {
         let name = &host.name;
-        let command = if host.is_pod() { format!("`etcd-ha replace {name}`") } else { "`etcd-ha deploy`".to_owned() };
+        let command = if host.supervisor().gets_files_from_kubeadm() {
+            format!("`etcd-ha replace {name}`")
+        } else {
+            "`etcd-ha deploy`".to_owned()
+        };
         remarks.push(Remark::Warning(format!("`{name}` is not a member; {command} adds it")));
     }
 }

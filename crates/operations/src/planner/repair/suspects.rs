@@ -11,7 +11,7 @@ use model::cluster::bootstrap::wal_head;
 use model::cluster::health::{ClusterHealth, MemberHealth, quorum};
 use model::cluster::own_writes::{OwnWrites, Suspect, Suspicion};
 use model::cluster::{Cluster, HostNode, MemberState};
-use model::host::Installation;
+use model::host::{HostFacts, Installation};
 use model::inventory::Host;
 use std::collections::BTreeMap;
 
@@ -114,8 +114,9 @@ fn choose_suspicion_of_member(node: &HostNode<'_>) -> Option<Suspicion> {
 
 /// Whether a member has a unit that starts etcd without its data.
 fn may_start_empty(cluster: &Cluster<'_>) -> bool {
-    let mut installations = cluster.observed().map(|(_, facts)| facts.installation());
-    installations.any(|installation| installation.has_other_unit() || installation == Installation::Layout1)
+    let lacks_our_check =
+        |facts: &HostFacts| !facts.supervisor().starts_by_our_unit() || facts.installation() == Installation::Layout1;
+    cluster.observed().any(|(_, facts)| lacks_our_check(facts))
 }
 
 /// Whether a member with data keeps crashing for an unknown reason. etcd panics in several ways when it meets another history.

@@ -352,7 +352,7 @@ fn serves_clients(cluster: &Cluster<'_>, cluster_id: ClusterId) -> bool {
 /// Whether the opening has taken the pod's manifest away. A pod that still runs then is the one behind the fence.
 fn is_pod_parked_for_opening(facts: &HostFacts) -> bool {
     let is_opening = facts.restores.last.as_ref().is_some_and(|restore| restore.stage == Stage::Verified);
-    is_opening && facts.managed_pod().is_some_and(|pod| pod.manifest == Manifest::Parked)
+    is_opening && facts.pod_of_kubelet().is_some_and(|pod| pod.manifest == Manifest::Parked)
 }
 
 fn is_healthy(cluster: &Cluster<'_>, host_name: &str) -> bool {

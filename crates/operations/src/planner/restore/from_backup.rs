@@ -11,8 +11,7 @@ use crate::planner::next_pass::Remark;
 use crate::planner::pass::Draft;
 use crate::planner::planning::Planning;
 use backup::LATEST;
-use diagnosis::cause::Obstacle;
-use diagnosis::refusal::RestoreObstacle;
+use diagnosis::refusal::{RecoveryObstacle, RestoreObstacle};
 use diagnosis::undo::require_hosts;
 use model::cluster::Cluster;
 use model::cluster::left_out::retirement;
@@ -167,7 +166,7 @@ fn prepare_restore_of_backup(
         planning.remarks.push(Remark::Warning(format!("this gives up {record}, which cannot be undone afterwards")));
     }
     // Without a name, the user wants to resume a restore, and the caller has found none.
-    let Some(backup_name) = wanted.name else { return Err(Obstacle::NothingToContinue.into()) };
+    let Some(backup_name) = wanted.name else { return Err(RecoveryObstacle::NothingToContinue.into()) };
     let snapshot = planning.evidence.ask_for_snapshot(Origin::Backup(backup_name.to_owned()))?;
     check_backup_may_be_restored(planning, wanted, snapshot)?;
 

@@ -10,8 +10,7 @@ use crate::planner::pass::Draft;
 use crate::planner::planning::Planning;
 use crate::planner::repair::find_own_writes;
 use backup::restore::NewerBackupSearch;
-use diagnosis::cause::Obstacle;
-use diagnosis::refusal::{Refusal, RestoreObstacle};
+use diagnosis::refusal::{RecoveryObstacle, Refusal, RestoreObstacle};
 use diagnosis::survivors::best;
 use etcd::version::can_bump_revision;
 use hosts::fleet::{find_cluster_with_most_answers, survivors};
@@ -155,7 +154,7 @@ fn find_diverged_source<'a>(
 fn refuse_if_any_host_has_diverged(cluster: &Cluster<'_>, evidence: &Evidence) -> Result<(), Halt> {
     for host in &cluster.inventory.hosts {
         if let OwnWrites::Found(_) = find_own_writes(cluster, evidence, host)? {
-            return Err(Obstacle::MayHaveOwnWrites { host: host.name.clone() }.into());
+            return Err(RecoveryObstacle::MayHaveOwnWrites { host: host.name.clone() }.into());
         }
     }
     Ok(())
@@ -199,7 +198,7 @@ fn choose_time_of_download(cluster: &Cluster<'_>, inventory: &Inventory, source:
     let Fact::Known(facts) = cluster.node(source.host).facts() else { return Download::BeforeStaging };
     let stays_alone = inventory.hosts.len() == 1;
     // The copy has to belong to the user that stages it.
-    let runs_our_unit = !source.host.is_pod() && !facts.installation().has_other_unit();
+    let runs_our_unit = facts.supervisor().starts_by_our_unit();
     // Only a raised revision gives the member a hash that stays the same while clients write.
     let raises_revision = can_bump_revision(&inventory.version);
     let is_in_doubt = source.is_damaged || source.has_diverged;

@@ -77,7 +77,8 @@ pub(super) fn announce_and_record(
 /// Whether the restored members will accept client certificates that these hosts have no record of. A backup has the record only up
 /// to its own time.
 fn is_record_of_certificates_lost(cluster: &Cluster<'_>, evidence: &Evidence, inventory: &Inventory) -> bool {
-    let issues_certificates = inventory.hosts.iter().any(|host| host.tls.is_issued() && !host.is_pod());
+    let issues_certificates =
+        inventory.hosts.iter().any(|host| host.tls.is_issued() && !host.supervisor().gets_files_from_kubeadm());
     let record = cluster.observed().fold(pki::Record::default(), |all, (_, facts)| all.merged(&facts.tls.pki_record));
     if !issues_certificates || !inventory.serves_https() {
         return false;

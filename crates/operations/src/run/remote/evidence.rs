@@ -34,91 +34,21 @@ use std::sync::Arc;
 impl Remote<'_> {
     pub(super) async fn gather(&mut self, need: Need, evidence: &mut Evidence) -> Result<(), TaskError> {
         let fleet = &*self.fleet;
-        let opened = || match &self.opened {
-            Some(RestoreSource::OnController(snapshot)) => Ok(&**snapshot),
-            _ => Err(TaskError::unsound(vec!["there is no snapshot".to_owned()])),
-        };
         match need {
             Need::Observation(needs) => evidence.needs = needs,
-            Need::Hosts(hosts) => {
-                let others = self.apart(hosts);
-                let facts = async |host: &Host| {
-                    let observed = others.facts(host).await;
-                    // The planner reports each host without facts as unreachable. That does not explain one that has answered.
-                    if let Err(error) = &observed
-                        && !error.is_out_of_reach()
-                    {
-                        fleet.warn(&host.name, line(error));
-                    }
-                    (OtherHost::of(host), observed.ok())
-                };
-                evidence.hosts.extend(join_all(others.inventory.hosts.iter().map(facts)).await);
-                // A host on which no script runs may still allow a tunnel to its member.
-                for host in &others.inventory.hosts {
-                    let other = OtherHost::of(host);
-                    // This is only an extra attempt: after an error, no answer is recorded.
-                    if evidence.hosts[&other].is_none()
-                        && others.connections.find_open_connection(host).is_some()
-                        && let Ok(member) = others.member(host).await
-                        && let Ok(report) = member.report().await
-                    {
-                        evidence.cluster.members.answers.insert(other, Some(report));
-                    }
-                }
-                others.close().await;
-            }
-            Need::Answers(mut hosts) => {
-                hosts.retain(|host| !evidence.cluster.members.answers.contains_key(host));
-                let answering = fleet.clients.find_answering_members(&hosts).await;
-                let refusing = answering.iter().filter(|(_, report)| report.is_none());
-                evidence.cluster.members.refusing.extend(refusing.map(|(host, _)| host.clone()));
-                evidence.cluster.members.answers.extend(hosts.into_iter().map(|host| (host, None)).chain(answering));
-            }
+            Need::Hosts(hosts) => self.observe_other_hosts(hosts, evidence).await,
+            Need::Answers(hosts) => self.ask_other_members(hosts, evidence).await,
             Need::CaKey => {
                 evidence.ca_key = Some(fleet.controller.require_signing_key().await.map_err(|error| line(&error)));
             }
-            Need::Logs => {
-                let MemberWals { by_host: logs, refusal, warnings } =
-                    read_all_wals(&fleet.connections, &fleet.facts_cache).await;
-                for warning in warnings {
-                    fleet.warn("controller", warning);
-                }
-                evidence.cluster.logs = Some(logs);
-                evidence.cluster.withheld_log = refusal.map(Arc::new);
-            }
+            Need::Logs => self.read_logs(evidence).await,
             Need::Revision => evidence.cluster.revision = Some(fleet.clients.ask_highest_revision().await),
-            Need::Snapshot(origin) => {
-                let opened = self.open(&origin).await?;
-                let described = match &opened {
-                    RestoreSource::OnController(snapshot) => self.describe(snapshot).await,
-                    RestoreSource::OnHost(copy) => Ok(describe_copy_on_host(copy)),
-                };
-                // The end of the run deletes the working copy of this snapshot, also after an error.
-                self.opened = Some(opened);
-                evidence.set_snapshot(origin, described?);
-            }
-            Need::Proof => {
-                let workspace = self.workspace(self.tell)?;
-                self.unless_stopped(refuse_damaged_backup(fleet, workspace.notifier, opened()?)).await?;
-                let is_latest = matches!(&evidence.snapshot, Some((Origin::Backup(name), _)) if name == backup::LATEST);
-                let mut stakes = Stakes::assess(&fleet.inventory, &fleet.clients, &fleet.health_cache, opened()?).await;
-                if is_latest {
-                    stakes.add_searched_places(&Catalog::new(fleet, &workspace)).await;
-                }
-                if let Some(manifest) = &opened()?.manifest {
-                    let own_cas = fleet.credentials.all_ca_digests().await?;
-                    let has_own_ca = manifest.ca.as_ref().is_some_and(|ca| own_cas.contains(ca));
-                    evidence.of_snapshot.time_of_backup_with_own_ca = has_own_ca.then_some(manifest.taken);
-                }
-                evidence.of_snapshot.stakes = Some(stakes);
-                evidence.of_snapshot.proven = true;
-            }
+            Need::Snapshot(origin) => self.open_and_describe(origin, evidence).await?,
+            Need::Proof => self.verify_snapshot(evidence).await?,
             Need::Hash(bumped) => {
                 let workspace = self.workspace(self.tell)?;
-                evidence
-                    .of_snapshot
-                    .hashes
-                    .insert(bumped, opened()?.hash_after_restore(workspace.notifier, bumped).await?);
+                let hash = self.snapshot_on_controller()?.hash_after_restore(workspace.notifier, bumped).await?;
+                evidence.of_snapshot.hashes.insert(bumped, hash);
             }
             Need::FailedDeploys => {
                 evidence.cluster.failed_deploys = Some(crate::run::attempts::find_failed_deploys(fleet).await)
@@ -132,19 +62,8 @@ impl Remote<'_> {
             Need::Firewalls => {
                 evidence.cluster.firewalls = Some(Box::pin(Firewall::default().informed(fleet)).await?.inspections)
             }
-            Need::Quorum => {
-                evidence.cluster.members.in_quorum =
-                    Some(find_hosts_in_quorum(&fleet.connections, &fleet.facts_cache).await)
-            }
-            Need::Auth => {
-                let workspace = self.workspace(self.tell)?;
-                let auth = self.unless_stopped(async { Ok(read_live_auth(fleet, &workspace).await) }).await?;
-                if auth.is_none() {
-                    evidence.cluster.is_auth_on_in_database =
-                        read_auth_flag_from_databases(fleet, workspace.notifier).await;
-                }
-                evidence.cluster.auth = Some(auth);
-            }
+            Need::Quorum => evidence.cluster.members.in_quorum = Some(find_hosts_in_quorum(&fleet.facts_cache).await),
+            Need::Auth => self.read_auth(evidence).await?,
             Need::UnsavedOldData => {
                 let workspace = self.workspace(self.tell)?;
                 evidence.cluster.unsaved_old_data =
@@ -161,56 +80,14 @@ impl Remote<'_> {
                     self.unless_stopped(plan_put_back(fleet, &workspace, &wanted, dry, self.stop.clone())).await?;
                 evidence.put_back = Some(planned.map(Arc::new));
             }
-            Need::V2KeysOn(hosts, old_folder) => {
-                let searches = hosts.iter().map(async |host| {
-                    let keys = match &old_folder {
-                        Some(folder) => find_old_v2_keys(&fleet.connections, host, folder).await,
-                        None => find_v2_keys(&fleet.connections, host).await,
-                    };
-                    ((host.name.clone(), old_folder.clone()), keys.map_err(Arc::new))
-                });
-                evidence.v2_keys_by_host.extend(join_all(searches).await);
-            }
-            Need::Clients => {
-                let clients = hosts::fleet::list_recorded_clients(&fleet.inventory, &fleet.facts_cache).await?;
-                let has_password =
-                    |name: &pki::ClientName| pki::client_files(&fleet.inventory.pki, name).login_file().exists();
-                evidence.clients_with_password =
-                    clients.iter().map(|client| client.name.clone()).filter(has_password).collect();
-                evidence.clients = Some(clients);
-            }
+            Need::V2KeysOn(hosts, old_folder) => self.search_for_v2_keys(&hosts, old_folder, evidence).await,
+            Need::Clients => self.list_clients(evidence).await?,
             Need::IssuedCertificates => {
                 evidence.issued_certificates = Some(pki::Record::of_clients(&fleet.inventory.pki)?)
             }
-            Need::Connections(mut leaving) => {
-                leaving.retain(|host| !fleet.inventory.hosts.contains(host));
-                let mut connections = list_connected_clients(fleet).await;
-                if !leaving.is_empty() {
-                    let others = self.apart(leaving);
-                    connections.extend(list_connected_clients(&others).await);
-                    others.close().await;
-                }
-                evidence.cluster.connections = Some(connections);
-            }
-            Need::OwnWrites(suspect) => {
-                // A second time-out would leave no time for any advice.
-                let is_too_slow = evidence.cluster.own_writes.iter().any(|(_, found)| *found == OwnWrites::NotCompared);
-                let found = if is_too_slow {
-                    OwnWrites::NotCompared
-                } else {
-                    self.own_writes(&suspect, evidence.effort).await?
-                };
-                evidence.cluster.own_writes.push((*suspect, found));
-            }
-            Need::BasesForLogs(hosts) => {
-                let workspace = self.workspace(self.tell)?;
-                let catalog = Catalog::new(fleet, &workspace);
-                let unused = fleet.unused_data.lock().await.clone().unwrap_or_default();
-                let unread = &mut evidence.cluster.unread_sources;
-                let names =
-                    backup::rewind::find_hosts_with_base_for_log(fleet, &catalog, &hosts, &unused, unread).await;
-                evidence.cluster.hosts_with_base_for_log = Some(names);
-            }
+            Need::Connections(leaving) => self.list_connections(leaving, evidence).await,
+            Need::OwnWrites(suspect) => self.compare_own_writes(*suspect, evidence).await?,
+            Need::BasesForLogs(hosts) => self.find_bases_for_logs(&hosts, evidence).await?,
             Need::Databases => {
                 let databases = existing::read_databases(fleet, &mut evidence.cluster.unread_sources).await;
                 evidence.cluster.databases = Some(databases);
@@ -233,6 +110,158 @@ impl Remote<'_> {
             }
         }
         Ok(())
+    }
+
+    async fn observe_other_hosts(&self, hosts: Vec<Host>, evidence: &mut Evidence) {
+        let fleet = &*self.fleet;
+        let others = self.apart(hosts);
+        let facts = async |host: &Host| {
+            let observed = others.facts(host).await;
+            // The planner reports each host without facts as unreachable. That does not explain one that has answered.
+            if let Err(error) = &observed
+                && !error.is_out_of_reach()
+            {
+                fleet.warn(&host.name, line(error));
+            }
+            (OtherHost::of(host), observed.ok())
+        };
+        evidence.hosts.extend(join_all(others.inventory.hosts.iter().map(facts)).await);
+        // A host on which no script runs may still allow a tunnel to its member.
+        for host in &others.inventory.hosts {
+            let other = OtherHost::of(host);
+            // This is only an extra attempt: after an error, no answer is recorded.
+            if evidence.hosts[&other].is_none()
+                && others.connections.find_open_connection(host).is_some()
+                && let Ok(member) = others.member(host).await
+                && let Ok(report) = member.report().await
+            {
+                evidence.cluster.members.answers.insert(other, Some(report));
+            }
+        }
+        others.close().await;
+    }
+
+    async fn ask_other_members(&self, mut hosts: Vec<OtherHost>, evidence: &mut Evidence) {
+        let fleet = &*self.fleet;
+        hosts.retain(|host| !evidence.cluster.members.answers.contains_key(host));
+        let answering = fleet.clients.find_answering_members(&hosts).await;
+        let refusing = answering.iter().filter(|(_, report)| report.is_none());
+        evidence.cluster.members.refusing.extend(refusing.map(|(host, _)| host.clone()));
+        evidence.cluster.members.answers.extend(hosts.into_iter().map(|host| (host, None)).chain(answering));
+    }
+
+    async fn read_logs(&self, evidence: &mut Evidence) {
+        let fleet = &*self.fleet;
+        let MemberWals { by_host: logs, refusal, warnings } = read_all_wals(&fleet.facts_cache).await;
+        for warning in warnings {
+            fleet.warn("controller", warning);
+        }
+        evidence.cluster.logs = Some(logs);
+        evidence.cluster.withheld_log = refusal.map(Arc::new);
+    }
+
+    async fn open_and_describe(&mut self, origin: Origin, evidence: &mut Evidence) -> Result<(), TaskError> {
+        let opened = self.open(&origin).await?;
+        let described = match &opened {
+            RestoreSource::OnController(snapshot) => self.describe(snapshot).await,
+            RestoreSource::OnHost(copy) => Ok(describe_copy_on_host(copy)),
+        };
+        // The end of the run deletes the working copy of this snapshot, also after an error.
+        self.opened = Some(opened);
+        evidence.set_snapshot(origin, described?);
+        Ok(())
+    }
+
+    async fn verify_snapshot(&self, evidence: &mut Evidence) -> Result<(), TaskError> {
+        let fleet = &*self.fleet;
+        let snapshot = self.snapshot_on_controller()?;
+        let workspace = self.workspace(self.tell)?;
+        self.unless_stopped(refuse_damaged_backup(fleet, workspace.notifier, snapshot)).await?;
+        let is_latest = matches!(&evidence.snapshot, Some((Origin::Backup(name), _)) if name == backup::LATEST);
+        let mut stakes = Stakes::assess(&fleet.inventory, &fleet.clients, &fleet.health_cache, snapshot).await;
+        if is_latest {
+            stakes.add_searched_places(&Catalog::new(fleet, &workspace)).await;
+        }
+        if let Some(manifest) = &snapshot.manifest {
+            let own_cas = fleet.credentials.all_ca_digests().await?;
+            let has_own_ca = manifest.ca.as_ref().is_some_and(|ca| own_cas.contains(ca));
+            evidence.of_snapshot.time_of_backup_with_own_ca = has_own_ca.then_some(manifest.taken);
+        }
+        evidence.of_snapshot.stakes = Some(stakes);
+        evidence.of_snapshot.proven = true;
+        Ok(())
+    }
+
+    async fn read_auth(&self, evidence: &mut Evidence) -> Result<(), TaskError> {
+        let fleet = &*self.fleet;
+        let workspace = self.workspace(self.tell)?;
+        let auth = self.unless_stopped(async { Ok(read_live_auth(fleet, &workspace).await) }).await?;
+        if auth.is_none() {
+            evidence.cluster.is_auth_on_in_database = read_auth_flag_from_databases(fleet, workspace.notifier).await;
+        }
+        evidence.cluster.auth = Some(auth);
+        Ok(())
+    }
+
+    async fn search_for_v2_keys(&self, hosts: &[Host], old_folder: Option<String>, evidence: &mut Evidence) {
+        let fleet = &*self.fleet;
+        let searches = hosts.iter().map(async |host| {
+            let keys = match &old_folder {
+                Some(folder) => find_old_v2_keys(fleet.at(host), folder).await,
+                None => find_v2_keys(fleet.at(host)).await,
+            };
+            ((host.name.clone(), old_folder.clone()), keys.map_err(Arc::new))
+        });
+        evidence.v2_keys_by_host.extend(join_all(searches).await);
+    }
+
+    async fn list_clients(&self, evidence: &mut Evidence) -> Result<(), TaskError> {
+        let fleet = &*self.fleet;
+        let clients = hosts::fleet::list_recorded_clients(&fleet.inventory, &fleet.facts_cache).await?;
+        let has_password = |name: &pki::ClientName| pki::client_files(&fleet.inventory.pki, name).login_file().exists();
+        evidence.clients_with_password =
+            clients.iter().map(|client| client.name.clone()).filter(has_password).collect();
+        evidence.clients = Some(clients);
+        Ok(())
+    }
+
+    async fn list_connections(&self, mut leaving: Vec<Host>, evidence: &mut Evidence) {
+        let fleet = &*self.fleet;
+        leaving.retain(|host| !fleet.inventory.hosts.contains(host));
+        let mut connections = list_connected_clients(fleet).await;
+        if !leaving.is_empty() {
+            let others = self.apart(leaving);
+            connections.extend(list_connected_clients(&others).await);
+            others.close().await;
+        }
+        evidence.cluster.connections = Some(connections);
+    }
+
+    async fn compare_own_writes(&self, suspect: Suspect, evidence: &mut Evidence) -> Result<(), TaskError> {
+        // A second time-out would leave no time for any advice.
+        let is_too_slow = evidence.cluster.own_writes.iter().any(|(_, found)| *found == OwnWrites::NotCompared);
+        let found =
+            if is_too_slow { OwnWrites::NotCompared } else { self.own_writes(&suspect, evidence.effort).await? };
+        evidence.cluster.own_writes.push((suspect, found));
+        Ok(())
+    }
+
+    async fn find_bases_for_logs(&self, hosts: &[Host], evidence: &mut Evidence) -> Result<(), TaskError> {
+        let fleet = &*self.fleet;
+        let workspace = self.workspace(self.tell)?;
+        let catalog = Catalog::new(fleet, &workspace);
+        let unused = fleet.unused_data.lock().await.clone().unwrap_or_default();
+        let unread = &mut evidence.cluster.unread_sources;
+        let names = backup::rewind::find_hosts_with_base_for_log(fleet, &catalog, hosts, &unused, unread).await;
+        evidence.cluster.hosts_with_base_for_log = Some(names);
+        Ok(())
+    }
+
+    fn snapshot_on_controller(&self) -> Result<&Opened, TaskError> {
+        match &self.opened {
+            Some(RestoreSource::OnController(snapshot)) => Ok(snapshot),
+            _ => Err(TaskError::unsound(vec!["there is no snapshot".to_owned()])),
+        }
     }
 
     /// A fleet with connections of its own.
@@ -272,10 +301,10 @@ impl Remote<'_> {
                     TaskError::from(refusal.with_exit(error.exit()))
                 };
                 let inventory = &self.fleet.inventory;
-                let connections = &self.fleet.connections;
+                let facts_cache = &self.fleet.facts_cache;
                 self.unless_stopped(async {
                     let salvaged =
-                        salvage_data_before_restore(inventory, connections, &workspace, record, holders).await;
+                        salvage_data_before_restore(inventory, facts_cache, &workspace, record, holders).await;
                     Ok(RestoreSource::OnController(Box::new(salvaged.map_err(with_other_way)?)))
                 })
                 .await
@@ -288,7 +317,7 @@ impl Remote<'_> {
         self.fleet.close().await;
         let again = self.apart(self.fleet.inventory.hosts.clone());
         if again.connections.lock().await.is_ok() {
-            let _ = delete_working_copies(&again.inventory.hosts, &again.connections, &again.facts_cache).await;
+            let _ = delete_working_copies(&again.inventory.hosts, &again.facts_cache).await;
         }
         again.close().await;
         opened

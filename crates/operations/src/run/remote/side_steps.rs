@@ -35,8 +35,7 @@ impl Remote<'_> {
             }
             SideStep::RecordDestruction => record_destruction(&fleet)?,
             SideStep::RecordClients => {
-                update_pki_records(&fleet.inventory, &fleet.connections, &fleet.facts_cache, PkiRecordScope::Clients)
-                    .await?;
+                update_pki_records(&fleet.inventory, &fleet.facts_cache, PkiRecordScope::Clients).await?;
             }
             SideStep::UpdateBootChecks { only_hosts } => Box::pin(update_boot_checks(&fleet, only_hosts)).await?,
             SideStep::AwaitStartingMembers => {
@@ -44,10 +43,10 @@ impl Remote<'_> {
             }
             SideStep::CheckHealth => self.finished.health = Some(fleet.health_cache.get_health_for_end_of_run().await?),
             SideStep::RecordPki(scope) => {
-                update_pki_records(&fleet.inventory, &fleet.connections, &fleet.facts_cache, *scope).await?;
+                update_pki_records(&fleet.inventory, &fleet.facts_cache, *scope).await?;
             }
             SideStep::RecordLeaving(host) => {
-                record_leaving_member(&fleet.inventory, &fleet.connections, &fleet.facts_cache, host).await?;
+                record_leaving_member(&fleet.inventory, &fleet.facts_cache, host).await?;
             }
             SideStep::StoreFirstSpecs { only_hosts, has_deploy_changed_anything } => {
                 Box::pin(store_first_specs(&fleet, only_hosts, *has_deploy_changed_anything)).await?;

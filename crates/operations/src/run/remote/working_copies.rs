@@ -37,7 +37,7 @@ impl Remote<'_> {
                 other_hosts.push(host.clone());
             }
         }
-        let deleted = delete_working_copies(&other_hosts, &fleet.connections, &fleet.facts_cache).await;
+        let deleted = delete_working_copies(&other_hosts, &fleet.facts_cache).await;
         let snapshot = opened?;
         if let Err(error) = deleted {
             self.delete_working_copy_of(&snapshot).await;
@@ -51,7 +51,7 @@ impl Remote<'_> {
         let fleet = &self.fleet;
         for host in &fleet.inventory.hosts {
             let Some(folder) = find_working_copy(snapshot, host) else { continue };
-            let deletion = delete_working_copies(std::slice::from_ref(host), &fleet.connections, &fleet.facts_cache);
+            let deletion = delete_working_copies(std::slice::from_ref(host), &fleet.facts_cache);
             let was_used = fleet.last_facts(host).await.is_some_and(|facts| has_staged(&facts, snapshot));
             if let Err(error) = deletion.await
                 && !was_used

@@ -216,7 +216,7 @@ fn is_default_job_undeployed(node: &HostNode<'_>, occasion: &Occasion) -> bool {
         return !members.is_empty();
     }
     // A rebuilt host may have no spec, which says nothing about the cluster's job.
-    let has_adopted_member = members.iter().any(|facts| facts.installation().is_foreign());
+    let has_adopted_member = members.iter().any(|facts| facts.supervisor().forbids_changes_to_files());
     has_adopted_member || !specs.into_iter().all(has_default_job)
 }
 
@@ -251,7 +251,7 @@ async fn trial(node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<Option<
 
 /// Returns the shell code that tells a pod's backup job the ID of its cluster. Empty for a unit, whose files have the ID.
 fn build_note_of_cluster_id(node: &HostNode<'_>) -> String {
-    if !node.host.is_pod() {
+    if !node.host.supervisor().gets_files_from_kubeadm() {
         return String::new();
     }
     let Some(adopted) = node.host.adopted else { return String::new() };

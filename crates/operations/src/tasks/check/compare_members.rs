@@ -77,7 +77,7 @@ async fn require_no_v2_keys(cluster: &Cluster<'_>, fleet: &Fleet) -> Result<(), 
     let mut behind =
         cluster.before_next_minor().filter(|(host, runs)| runs.version.minor == 5 && cluster.node(host).is_observed());
     let Some((host, _)) = behind.next() else { return Ok(()) };
-    let Some(keys) = find_v2_keys(&fleet.connections, host).await? else { return Ok(()) };
+    let Some(keys) = find_v2_keys(fleet.at(host)).await? else { return Ok(()) };
     if host.settings.get("v2-deprecation").is_some_and(|value| value.starts_with("write-only-") || value == "gone") {
         fleet.warn("controller", format!("etcd 3.6 deletes {keys}, and no backup has them"));
         return Ok(());

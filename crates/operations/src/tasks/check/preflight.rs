@@ -44,7 +44,7 @@ impl HostTask for Preflight {
     }
 
     fn probe(&self, node: &HostNode<'_>) -> Option<String> {
-        if node.host.is_pod() {
+        if !node.host.supervisor().uses_systemd() {
             return None;
         }
         // A host that has our unit was tried before.
@@ -75,7 +75,7 @@ impl HostTask for Preflight {
         if !self.replaces {
             require_not_retired(node)?;
         }
-        if node.host.is_pod() {
+        if node.host.supervisor().gets_files_from_kubeadm() {
             // The other checks are about files that etcd-ha would install.
             crate::tasks::service::pod::require_startable_pod(node)?;
             return Ok(Decision::Nothing);
@@ -126,7 +126,7 @@ fn intact(node: &HostNode<'_>) -> Result<(), TaskError> {
         return Ok(());
     }
     // Unlike ours, other units start etcd without data.
-    let has_other_unit = node.facts.installation().has_other_unit() && !node.host.is_pod();
+    let has_other_unit = node.facts.supervisor().starts_by_other_unit();
     let other_unit = has_other_unit.then(|| node.host.service.clone());
     Err(Obstacle::DownWithData { host: node.host.name.clone(), data_dir: node.host.paths.data.clone(), other_unit }
         .into())

@@ -121,7 +121,7 @@ fn present(facts: &HostFacts, name: &str) -> Option<Profile> {
         .certificates
         .get(name)
         .and_then(|text| Profile::of(text))
-        .or_else(|| source(facts, name).filter(|_| facts.installation().is_foreign()))
+        .or_else(|| source(facts, name).filter(|_| !facts.supervisor().uses_our_files()))
 }
 
 /// The host's next certificate, if etcd-ha issues it.
@@ -167,7 +167,7 @@ fn require_names(
     let is_issued_here = host.adopted.is_none()
         && host.tls.files.is_none()
         && present(facts, "server").is_some_and(|own| own.common_name == host.name);
-    if !(facts.installation().is_foreign() || is_copy) || is_issued_here {
+    if !(!facts.supervisor().uses_our_files() || is_copy) || is_issued_here {
         return Ok(None);
     }
     let is_of_member = |name: &String| {

@@ -18,7 +18,7 @@ use model::cluster::health::HealthIssue;
 use model::cluster::{Change, HostNode, MemberState, Needs};
 use model::desired::next_record::{Occasion, next_spec, present_state};
 use model::desired::{Desired, Founding, Membership, sha256};
-use model::host::{BINARIES, Generation, Installation, LAYOUT, SpecRecord};
+use model::host::{BINARIES, Generation, Installation, LAYOUT, OtherUnit, SpecRecord, Supervisor};
 use serde::Deserialize;
 
 /// The folder for a unit that has taken the place of ours, and for its drop-ins.
@@ -75,7 +75,7 @@ impl Activate {
 }
 
 fn is_active(node: &HostNode<'_>, desired: &Desired) -> bool {
-    !node.facts.installation().is_foreign()
+    node.facts.supervisor().uses_our_files()
         && node.facts.config.active.as_ref() == Some(&desired.generation_on(node.host, node.facts))
 }
 
@@ -118,7 +118,9 @@ fn changes(node: &HostNode<'_>, desired: &Desired) -> Vec<Summary> {
     let (facts, layout) = (node.facts, node.layout());
     let active = facts.generation();
     let mut changes = match facts.installation() {
-        Installation::Foreign { .. } => vec![Summary::new(keep_found::SUMMARY)],
+        Installation::OfOtherTool if facts.supervisor() == Supervisor::OtherUnit(OtherUnit::Adopted) => {
+            vec![Summary::new(keep_found::SUMMARY)]
+        }
         Installation::Rewritten => {
             vec![Summary::new(format!(
                 "move the unit that something else has written to {}/{REWRITTEN}",
@@ -224,7 +226,7 @@ impl HostTask for Activate {
             return context.run(Script::new("record the deployed settings", &record.script(&node.layout()))).await;
         }
         let join = node.starts_first().then_some(desired.join.as_str());
-        let keep_found = if node.facts.installation().is_foreign() { Some(keep_found::script(node)?) } else { None };
+        let keep_found = if !node.facts.supervisor().uses_our_files() { Some(keep_found::script(node)?) } else { None };
         let text = build_activation_script(keep_found, node, &generation, "fallback", join, Some(&record));
         context.run(Script::new("activate the staged files", &text).extend_limit(super::rollback::LIMIT)).await
     }

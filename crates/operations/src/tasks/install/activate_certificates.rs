@@ -41,12 +41,12 @@ impl HostTask for ActivateCertificates {
         let (facts, desired) = (node.facts, node.desired()?);
         // A change that is not confirmed keeps its rollback timer until the member's turn.
         let is_free = self.stopped && !facts.unit.runs();
-        let is_settled = facts.has_wal() && (is_free || facts.kept().is_none()) && !facts.installation().is_foreign();
+        let is_settled = facts.has_wal() && (is_free || facts.kept().is_none()) && facts.supervisor().uses_our_files();
         let is_due = facts.generation().is_some_and(|active| {
             (is_free || (differs_only_in_leaves(node, desired, active) && !needs_turn(node)))
                 && !desired.certificates.iter().all(|file| file.is_in(active))
         });
-        if is_free && facts.has_wal() && facts.installation().has_other_unit() {
+        if is_free && facts.has_wal() && !facts.supervisor().starts_by_our_unit() {
             let summary = Summary::new("activate etcd-ha's unit and its certificates").about(Topic::Certificates);
             return Ok(Decision::Do(Change::Activate, vec![summary]));
         }

@@ -9,7 +9,7 @@ use crate::tasks::{Decision, HostTask, TaskContext};
 use common::error::ExitStatus;
 use diagnosis::cause::Obstacle;
 use diagnosis::fitness::kept_files::object_to_rollback;
-use diagnosis::refusal::ConnectionObstacle;
+use diagnosis::refusal::{ConnectionObstacle, RotationObstacle};
 use hosts::fleet::TaskError;
 use hosts::host::Script;
 use model::cluster::health::MemberHealth;
@@ -149,14 +149,14 @@ fn require_usable(node: &HostNode<'_>, generation: &str) -> Result<(), TaskError
 /// Refuses a generation that admits others than the active one does, or that has certificates of a CA that is being dropped.
 fn keeps_trust(node: &HostNode<'_>, target: &str) -> Result<(), TaskError> {
     if node.cluster.local.rotation.is_some_and(pki::Stage::is_finishing) {
-        return Err(Obstacle::TrustChanged.into());
+        return Err(RotationObstacle::TrustChanged.into());
     }
     let both = node.facts.generation().zip(node.facts.config.generations.get(target)).filter(|_| target != FOUND);
     let Some((active, target)) = both else { return Ok(()) };
     let changes_cas = !active.has_same_tls_files(target, &["ssl/ca.pem", "ssl/peer-ca.pem"]);
     let drops_revocations = !node.facts.tls.revoked.is_empty() && !active.has_same_tls_files(target, &["ssl/crl.der"]);
     if changes_cas || drops_revocations || breaks_required_peer_name(node, active, target) {
-        return Err(Obstacle::TrustChanged.into());
+        return Err(RotationObstacle::TrustChanged.into());
     }
     Ok(())
 }

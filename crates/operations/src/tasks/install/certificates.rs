@@ -2,8 +2,7 @@
 
 use crate::tasks::check::tls_fit::{Issued, require_tls_fit};
 use crate::tasks::{ControllerTask, Decision, ShortForm, Summary};
-use diagnosis::cause::{Obstacle, RightFolder};
-use diagnosis::refusal::CertificateObstacle;
+use diagnosis::refusal::{CertificateObstacle, RightFolder, RotationObstacle};
 use hosts::fleet::{Fleet, TaskError};
 use model::cluster::{Change, Cluster, Fact, LocalPki, Needs};
 use model::desired::config::REVOCATION_OPTIONS;
@@ -126,18 +125,18 @@ fn same_ca(host: &Host, facts: &HostFacts, ca_pem: &str, pki: &LocalPki) -> Resu
     let other_ca = |folder| {
         if pki.new_ca {
             let folder = Box::new(folder);
-            return Err(Obstacle::MissingCa { host: host.name.clone(), since: since.clone(), folder }.into());
+            return Err(RotationObstacle::MissingCa { host: host.name.clone(), since: since.clone(), folder }.into());
         }
-        Err(Obstacle::OtherCa { host: host.name.clone(), since: since.clone(), folder }.into())
+        Err(RotationObstacle::OtherCa { host: host.name.clone(), since: since.clone(), folder }.into())
     };
     if pki.lacks_rotation_on(facts) && facts.data.is_some() {
         return other_ca(RightFolder::Rotating);
     }
     if pki.is_aborted_on(facts) {
-        return Err(Obstacle::RotationWasAborted { since }.into());
+        return Err(RotationObstacle::RotationWasAborted { since }.into());
     }
     if pki.later_ca.is_some() && facts.trusted_ca() == pki.later_ca.as_deref() {
-        return Err(Obstacle::RotationWasFinished { host: host.name.clone(), since }.into());
+        return Err(RotationObstacle::RotationWasFinished { host: host.name.clone(), since }.into());
     }
     // A renewal or a rotation leads from such a file to the present one.
     let is_former = facts.trusted_ca().is_some_and(|trusted| pki.former_cas.contains(trusted));

@@ -4,8 +4,7 @@ use super::certificates::require_unfrozen;
 use crate::files::is_client_of_etcd_ha;
 use crate::tasks::{ControllerTask, Decision};
 use common::error::ExitStatus;
-use diagnosis::cause::Obstacle;
-use diagnosis::refusal::CertificateObstacle;
+use diagnosis::refusal::{CertificateObstacle, RotationObstacle};
 use hosts::fleet::{Fleet, TaskError, renew_adopted_certificates};
 use model::cluster::former_members::list_working_keys;
 use model::cluster::safeguards::reads_revocation_list;
@@ -130,7 +129,7 @@ fn require_trusted(stage: Stage, rotation: &Rotation, cluster: &Cluster<'_>) -> 
         && let Some((host, _)) =
             cluster.observed().find(|(_, facts)| facts.tls.certificates.get("peer").is_some_and(|own| is_new(own)))
     {
-        return Err(Obstacle::HasNewCertificate { host: host.name.clone() }.into());
+        return Err(RotationObstacle::HasNewCertificate { host: host.name.clone() }.into());
     }
     let backup = &cluster.inventory.backup;
     if stage == Stage::Switch

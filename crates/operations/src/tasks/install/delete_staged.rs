@@ -19,7 +19,7 @@ impl HostTask for DeleteStaged {
             return Ok(Decision::Nothing);
         }
         // The engine allows no such change before the takeover of all members is complete.
-        if node.cluster.observed().any(|(_, facts)| facts.installation().has_other_unit()) {
+        if node.cluster.observed().any(|(_, facts)| !facts.supervisor().starts_by_our_unit()) {
             return Ok(Decision::Nothing);
         }
         Ok(Decision::one(Change::Harmless, "delete files that an interrupted run left staged"))

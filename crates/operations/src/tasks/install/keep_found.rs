@@ -9,7 +9,7 @@ use hosts::host::{MemberSection, Script, member_script};
 use model::cluster::{Change, HostNode, Needs, member_version};
 use model::desired::config::found_environment;
 use model::desired::unit::{give_data, give_logs};
-use model::host::{FOUND, Installation, MARK, USER};
+use model::host::{FOUND, MARK, OtherUnit, Supervisor, USER};
 use serde::Deserialize;
 
 /// Keep the unit and the program of an adopted member.
@@ -21,12 +21,14 @@ pub(super) const SUMMARY: &str = "take the member over, and keep its unit and pr
 
 /// The options of a member as it was found, as an environment file.
 pub(super) fn environment(node: &HostNode<'_>) -> Option<String> {
-    match (node.facts.installation(), node.facts.process_variables()) {
-        (Installation::Foreign { runs: true }, Some(variables)) => {
+    if node.facts.supervisor() != Supervisor::OtherUnit(OtherUnit::Adopted) {
+        return None;
+    }
+    match node.facts.process_variables() {
+        Some(variables) if node.facts.runs_as_found() => {
             Some(found_environment(node.host, variables, &node.cluster.inventory.cluster))
         }
-        (Installation::Foreign { .. }, _) => node.facts.config.environment.clone(),
-        _ => None,
+        _ => node.facts.config.environment.clone(),
     }
 }
 
@@ -73,10 +75,12 @@ impl HostTask for KeepFound {
     /// The old unit may have changed since an earlier run.
     fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         node.desired()?;
-        let is_due = match node.facts.installation() {
-            // A process that is ending cannot be read.
-            Installation::Foreign { runs: true } if !node.facts.unit.is_stopping() => true,
-            other => other.is_foreign() && node.facts.config.active.as_deref() != Some(FOUND),
+        let facts = node.facts;
+        // A process that is ending cannot be read.
+        let has_readable_process = facts.runs_as_found() && !facts.unit.is_stopping();
+        let is_due = match facts.supervisor() {
+            Supervisor::OtherUnit(OtherUnit::Adopted) if has_readable_process => true,
+            supervisor => supervisor.forbids_changes_to_files() && facts.config.active.as_deref() != Some(FOUND),
         };
         Ok(if is_due { Decision::one(Change::Stage, SUMMARY) } else { Decision::Nothing })
     }

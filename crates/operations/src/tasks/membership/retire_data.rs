@@ -36,7 +36,7 @@ impl HostTask for RetireData {
         let unit = &node.facts.unit;
         let leaves = node.cluster.leaving().is_some_and(|leaving| leaving.name == node.host.name);
         let has_unit = (node.facts.service.unit_text.is_some() && node.facts.config.active.is_some())
-            || node.facts.installation().is_foreign();
+            || !node.facts.supervisor().uses_our_files();
         let lacks_mark = has_unit && node.facts.retirement.mark.is_none();
         let text = match node.member_state() {
             MemberState::Removed(_)

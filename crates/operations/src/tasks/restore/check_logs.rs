@@ -6,7 +6,7 @@ use super::restoring::{LIMIT, request, restoring_script};
 use crate::tasks::decision::Decision;
 use crate::tasks::task::ControllerTask;
 use common::error::ExitStatus;
-use diagnosis::cause::Obstacle;
+use diagnosis::refusal::RecoveryObstacle;
 use etcd::wal::LogPosition;
 use futures::future::join_all;
 use hosts::fleet::{Fleet, TaskError, read_member_wal};
@@ -61,9 +61,9 @@ async fn find_objection(cluster: &Cluster<'_>, fleet: &Fleet) -> Result<Option<T
     let restore = request(cluster)?;
     for host in &cluster.inventory.hosts {
         let Some(&(term, index)) = restore.record.former.logs.get(&host.name) else { continue };
-        let log = read_member_wal(&fleet.connections, &fleet.facts_cache, host).await?;
+        let log = read_member_wal(fleet.at(host)).await?;
         if log.is_some_and(|log| log.has_write_since(LogPosition { term, index })) {
-            return Ok(Some(Obstacle::WritesSinceCopy { host: host.name.clone() }.into()));
+            return Ok(Some(RecoveryObstacle::WritesSinceCopy { host: host.name.clone() }.into()));
         }
     }
     for host in &restore.left_out {

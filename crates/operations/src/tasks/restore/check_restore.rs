@@ -6,13 +6,12 @@ use crate::tasks::check::preflight::{refuse, require_space};
 use crate::tasks::service::pod::require_startable_pod;
 use crate::tasks::{Decision, HostTask};
 use common::error::ExitStatus;
-use diagnosis::cause::Obstacle;
 use diagnosis::fitness::foreign::{foreign, occupant};
 use diagnosis::fitness::kept_files::object_to_start;
 use diagnosis::fitness::overrides::{find_overridden_options, object_to_override};
 use diagnosis::fitness::setting_files::unusable_files;
 use diagnosis::fitness::{DATA_SPACE, Subject, unfit};
-use diagnosis::refusal::RestoreObstacle;
+use diagnosis::refusal::{RecoveryObstacle, RestoreObstacle};
 use hosts::fleet::TaskError;
 use model::cluster::bootstrap::{DataProblem, Found, of_others};
 use model::cluster::restore::{Action, Restore};
@@ -41,10 +40,10 @@ fn is_current(cluster: &Cluster<'_>, restore: &Restore) -> bool {
 fn check_members(cluster: &Cluster<'_>, restore: &Restore) -> Result<(), TaskError> {
     let Some(members) = &cluster.members else { return Ok(()) };
     if restore.recovers() && !restore.record.former.is_overruled && members.has_undisputed_quorum() {
-        return Err(Obstacle::QuorumIsBack.into());
+        return Err(RecoveryObstacle::QuorumIsBack.into());
     }
     let Some(other) = cluster.nodes().find(|node| node.host().is_none() && node.serves()) else { return Ok(()) };
-    Err(Obstacle::OutsiderWouldServe { outsider: other.to_string() }.into())
+    Err(RecoveryObstacle::OutsiderWouldServe { outsider: other.to_string() }.into())
 }
 
 fn check_host(node: &HostNode<'_>, restore: &Restore) -> Result<(), TaskError> {
@@ -58,7 +57,7 @@ fn check_host(node: &HostNode<'_>, restore: &Restore) -> Result<(), TaskError> {
     if !problems.is_empty() {
         return Err(problems.into());
     }
-    if node.host.is_pod() {
+    if !node.host.supervisor().uses_systemd() {
         require_startable_pod(node)?;
     } else {
         require_host_fit_for_unit(node)?;
@@ -102,7 +101,7 @@ fn check_files_from_before(node: &HostNode<'_>) -> Result<(), TaskError> {
     if node.restore_stage() < Some(Stage::Verified) || node.cluster.restore_reached(Stage::Undoing) {
         return Ok(());
     }
-    if node.host.is_pod() {
+    if !node.host.supervisor().uses_systemd() {
         return require_startable_pod(node);
     }
     let Some(restore) = &node.facts.restores.last else { return Ok(()) };
@@ -140,7 +139,7 @@ impl HostTask for CheckRestore {
         } else if !cluster.restore_reached(Stage::Stopped) {
             check_host(node, restore)?;
         } else if !node.has_restored_data() {
-            return Err(Obstacle::RestoredDataMissing { host: name.clone() }.into());
+            return Err(RecoveryObstacle::RestoredDataMissing { host: name.clone() }.into());
         } else if restore.record.version != cluster.inventory.version {
             return Err(TaskError::refused(RestoreObstacle::BeganWithOtherVersion {
                 version: restore.record.version.to_string(),

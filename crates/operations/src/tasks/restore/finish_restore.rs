@@ -24,7 +24,7 @@ impl HostTask for FinishRestore {
         if request(node.cluster)?.record.is_copied_afterwards() {
             // The run that has made this copy may have been killed.
             let fleet = context.fleet;
-            delete_working_copies(std::slice::from_ref(node.host), &fleet.connections, &fleet.facts_cache).await?;
+            delete_working_copies(std::slice::from_ref(node.host), &fleet.facts_cache).await?;
             calls += "\ndrop_source";
         }
         run(node, context, "finish the restore", &calls).await

@@ -229,7 +229,9 @@ impl Swap {
             return None;
         }
         let is_undo = restore.action == Action::Undo;
-        let is_prepared = is_undo || node.host.is_pod() || matches!(PrepareHost {}.check(node), Ok(Decision::Nothing));
+        let is_prepared = is_undo
+            || node.host.supervisor().gets_files_from_kubeadm()
+            || matches!(PrepareHost {}.check(node), Ok(Decision::Nothing));
         Some(Self {
             folder: restore.record.folder(),
             is_undo,
@@ -259,7 +261,7 @@ fn list_prerequisites(node: &HostNode<'_>, swap: &Swap) -> Vec<Prerequisite> {
         &format!("{}/restore", paths.config),
         "has a file that cannot be replaced",
     );
-    match node.facts.managed_pod() {
+    match node.facts.pod_of_kubelet() {
         Some(pod) => list.add_pod(node, pod),
         None => list.add_unit(node),
     }
@@ -292,7 +294,7 @@ fn read_status(prerequisites: &[Prerequisite], status: i64) -> Option<Objection>
 
 /// Objects to a pod whose image chooses the user. The restored data would belong to the manifest's user, and be closed to the pod.
 fn object_to_user_of_image(node: &HostNode<'_>) -> Option<Objection> {
-    let pod = node.facts.managed_pod()?;
+    let pod = node.facts.pod_of_kubelet()?;
     let (process_user, _) = node.facts.service.started.as_ref()?.owner;
     if process_user == 0 || process_user == pod.user_id {
         return None;

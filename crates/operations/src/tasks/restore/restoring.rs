@@ -22,7 +22,7 @@ pub(crate) fn request<'a>(cluster: &Cluster<'a>) -> Result<&'a Restore, TaskErro
 
 /// Whether the swap gives the data of another unit's member to our user.
 pub(super) fn is_takeover(node: &HostNode<'_>) -> bool {
-    node.facts.installation().has_other_unit() && !node.host.is_pod()
+    node.facts.supervisor().starts_by_other_unit()
 }
 
 /// A script that calls functions of `restoring.sh`.

@@ -35,7 +35,7 @@ pub struct StageData {}
 
 /// Returns the host's folder with the etcdutl that fits the restored member.
 async fn prepare_program_folder(node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<String, TaskError> {
-    if node.host.is_pod() {
+    if node.host.supervisor().has_programs_in_image() {
         return provide_restore_program(node, context).await;
     }
     Ok(node.desired()?.release_folder(node.host, node.facts))
@@ -44,7 +44,7 @@ async fn prepare_program_folder(node: &HostNode<'_>, context: &TaskContext<'_>) 
 /// Gives the host the certificates that the backups know. A run that continues the restore does not read the backups again.
 async fn add_to_pki_record(restore: &Restore, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
     let missing_lines = restore.pki_record.lines_beyond(&node.facts.tls.pki_record);
-    if missing_lines.is_empty() || node.host.is_pod() {
+    if missing_lines.is_empty() || node.host.supervisor().gets_files_from_kubeadm() {
         return Ok(());
     }
     let text = AppendPkiRecordScript { config: &node.host.paths.config, added: &missing_lines }.text();
@@ -63,7 +63,7 @@ impl HostTask for StageData {
     }
 
     fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
-        if !node.host.is_pod() {
+        if !node.host.supervisor().gets_files_from_kubeadm() {
             node.desired()?;
         }
         let record = &request(node.cluster)?.record;
@@ -200,7 +200,7 @@ impl Staging<'_> {
             words.extend([format!("--bump-revision={}", record.bump), "--mark-compacted".to_owned()]);
         }
         let words: Vec<String> = words.iter().map(|word| quote(word)).collect();
-        let preparation = if node.host.is_pod() { CREATE_DATA_FOLDER } else { "" };
+        let preparation = if node.host.supervisor().gets_files_from_kubeadm() { CREATE_DATA_FOLDER } else { "" };
         restoring_script(node, &format!("{preparation}{function} {}", words.join(" ")))
     }
 }

@@ -55,7 +55,7 @@ impl UndoMethod {
         let has_old_data = wal_head(facts).is_some_and(|wal| wal.cluster == old_cluster.id);
         let still_runs = facts.unit.ready() && has_old_data && !facts.restores.fenced;
         // A pod may run for a moment after its manifest was parked, so it is always started anew.
-        if still_runs && !node.host.is_pod() { Self::KeepRunning } else { Self::SwapBackAndStart }
+        if still_runs && node.host.supervisor().uses_systemd() { Self::KeepRunning } else { Self::SwapBackAndStart }
     }
 
     /// Returns the calls of `restoring.sh` for this method.
@@ -64,9 +64,9 @@ impl UndoMethod {
             Self::Cancel => "cancel",
             Self::Unstage => "unstage",
             Self::KeepRunning => "keep_running",
-            Self::SwapBackAndStart if host.is_pod() => "swap_back start_former_member",
+            Self::SwapBackAndStart if !host.supervisor().uses_systemd() => "swap_back start_former_member",
             Self::SwapBackAndStart => "swap_back",
-            Self::SwapBackAndLeaveStopped { .. } if host.is_pod() => "swap_back keep_pod_parked",
+            Self::SwapBackAndLeaveStopped { .. } if !host.supervisor().uses_systemd() => "swap_back keep_pod_parked",
             Self::SwapBackAndLeaveStopped { is_enabled: true } => "swap_back keep_unit_stopped",
             Self::SwapBackAndLeaveStopped { is_enabled: false } => "swap_back keep_unit_disabled",
         };
@@ -75,11 +75,11 @@ impl UndoMethod {
             calls += "write restore/failed yes\n";
         }
         let swaps_data = matches!(self, Self::SwapBackAndStart | Self::SwapBackAndLeaveStopped { .. });
-        if swaps_data && host.is_pod() {
+        if swaps_data && host.supervisor().gets_files_from_kubeadm() {
             let former_id = restore.record.former.cluster_id.unwrap_or_default();
             calls += &format!("note_cluster_id {former_id:x}\n");
         }
-        if self != Self::Cancel && !host.is_pod() {
+        if self != Self::Cancel && !host.supervisor().gets_files_from_kubeadm() {
             calls += &format!("note_undone_cluster {}\n", restore.record.cluster_id);
         }
         calls + call

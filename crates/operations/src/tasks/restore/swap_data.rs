@@ -24,7 +24,7 @@ impl HostTask for SwapData {
     }
 
     fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
-        if !node.host.is_pod() {
+        if !node.host.supervisor().gets_files_from_kubeadm() {
             node.desired()?;
         }
         let folder = request(node.cluster)?.record.folder();
@@ -48,7 +48,7 @@ impl HostTask for SwapData {
 /// # Errors
 /// The member's desired files are unknown.
 pub fn swap_data_script(node: &HostNode<'_>) -> Result<String, TaskError> {
-    let activate = if node.host.is_pod() {
+    let activate = if node.host.supervisor().gets_files_from_kubeadm() {
         format!("note_cluster_id {:x}\n", request(node.cluster)?.record.cluster_id)
     } else {
         let generation = node.desired()?.generation_on(node.host, node.facts);

@@ -45,7 +45,7 @@ pub(crate) fn require_safe_unit(node: &HostNode<'_>) -> Result<(), TaskError> {
 
 /// Refuses to restart an adopted member whose certificate has expired. It works only through the connections that it has open.
 fn refuse_restart_with_expired_certificate(node: &HostNode<'_>) -> Result<(), TaskError> {
-    if !node.facts.installation().runs_foreign() {
+    if !node.facts.runs_as_found() {
         return Ok(());
     }
     let now = node.cluster.local.begun;
@@ -60,7 +60,7 @@ fn refuse_restart_with_expired_certificate(node: &HostNode<'_>) -> Result<(), Ta
 fn refuse_unsafe_start(node: &HostNode<'_>, hazard: StartHazard) -> TaskError {
     let is_data_in_doubt = hazard == StartHazard::NoData || may_have_forced_others_out(node);
     let refusal = Refusal::from(AdoptionObstacle::UnsafeStart { hazard });
-    if is_data_in_doubt || node.host.is_pod() {
+    if is_data_in_doubt || !node.host.supervisor().uses_systemd() {
         // Another unit would not help, and the remedy depends on the other members.
         return refusal
             .text(Joint::Also, "otherwise `etcd-ha explain` says how the member gets the cluster's data")

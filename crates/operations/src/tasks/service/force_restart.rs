@@ -81,7 +81,7 @@ async fn require_hang(node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<
 /// Fails unless the member's database and write-ahead log can be read from its disk, which its next start needs.
 async fn require_intact_data(node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
     let database = read_cluster_from_database(context.connection, &node.host.paths.data).await?;
-    let log = read_wal_in_folder(&context.fleet.connections, node.host, &node.layout().wal).await?;
+    let log = read_wal_in_folder(context.fleet.at(node.host), &node.layout().wal).await?;
     if database.is_none() || log.is_none_or(|log| log.is_damaged()) {
         return Err(refuse_restart("its data on the disk is damaged", "bring the other members back first"));
     }

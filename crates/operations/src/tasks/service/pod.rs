@@ -32,7 +32,7 @@ pub(crate) fn require_startable_pod(node: &HostNode<'_>) -> Result<(), TaskError
 
 /// Whether the member's pod runs from a manifest that etcd-ha has derived from kubeadm's.
 pub(crate) fn has_temporary_manifest(facts: &HostFacts) -> bool {
-    facts.managed_pod().is_some_and(|pod| pod.manifest == Manifest::Temporary)
+    facts.pod_of_kubelet().is_some_and(|pod| pod.manifest == Manifest::Temporary)
 }
 
 /// Whether the API server may use the member: a voter that serves the cluster's verified data, and runs from kubeadm's manifest.
@@ -51,7 +51,7 @@ pub(crate) fn is_fit_for_api_server(node: &HostNode<'_>) -> bool {
 pub fn may_host_return_manifests(node: &HostNode<'_>) -> bool {
     let is_nothing_parked = node
         .facts
-        .managed_pod()
+        .pod_of_kubelet()
         .is_some_and(|pod| pod.manifest == Manifest::InPlace && pod.api_server != ApiServer::Parked);
     is_nothing_parked || is_fit_for_api_server(node)
 }

@@ -188,15 +188,8 @@ impl HostTask for Reboot {
             Err(error) if !error.is_connection_lost() => return Err(error),
             _ => {}
         }
-        if wait_for_boot(
-            &context.fleet.connections,
-            &context.fleet.facts_cache,
-            &context.fleet.reporter,
-            node.host,
-            &node.facts.system.boot_id,
-            LIMIT,
-        )
-        .await?
+        if wait_for_boot(&context.fleet.reporter, context.fleet.at(node.host), &node.facts.system.boot_id, LIMIT)
+            .await?
         {
             return Ok(());
         }

@@ -66,7 +66,7 @@ pub(crate) fn outdated(node: &HostNode<'_>) -> Option<&'static str> {
     // Drop-ins of the unit may add options.
     let altered = || runs_with_others(&process.variables, &options, !facts.unit.drop_ins.is_empty());
     match facts.running_generation().filter(|_| facts.installation() != Installation::TakingOver) {
-        _ if facts.installation().runs_foreign() => None,
+        _ if facts.runs_as_found() => None,
         None => Some("its process was not started by etcd-ha's unit"),
         Some(_) if !facts.runs_active() && altered() => Some("the configuration was changed"),
         Some(_) if !facts.runs_active() => {
@@ -101,7 +101,7 @@ fn name_changed_part(facts: &HostFacts) -> Option<&'static str> {
 fn inherited(node: &HostNode<'_>) -> Option<String> {
     let (facts, process) = (node.facts, node.facts.process.as_ref()?);
     let own = options_in(facts.config.environment.as_deref().unwrap_or_default());
-    if facts.installation().is_foreign()
+    if !facts.supervisor().uses_our_files()
         || !facts.unit.drop_ins.is_empty()
         || !facts.runs_active()
         || !own.is_subset(&process.variables)
@@ -118,7 +118,7 @@ impl HostTask for Restart {
     }
 
     fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
-        let is_parked = node.host.is_pod() && node.facts.unit.is_stopping();
+        let is_parked = !node.host.supervisor().uses_systemd() && node.facts.unit.is_stopping();
         // systemd is about to start a member that was killed. But a new member needs a start of its own: the last exit is that of
         // the old one, and must not count as its crash.
         let replaces_crashed_member = node.facts.unit.crashed() && node.facts.config.join.is_some();
@@ -158,7 +158,7 @@ impl HostTask for Restart {
 
     async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
         reload_and_check_edited_unit(node, context).await?;
-        if node.host.is_pod() {
+        if !node.host.supervisor().uses_systemd() {
             return super::pod::restart_pod(node, context).await.map(drop);
         }
         if node.turn.is_some_and(|turn| turn.without_quorum) {

@@ -64,7 +64,7 @@ impl HostTask for Start {
             fit(node)?;
         }
         let mut changes = Vec::new();
-        let has_unit = if node.facts.installation().is_foreign() {
+        let has_unit = if !node.facts.supervisor().uses_our_files() {
             node.facts.config.active.is_some() && !self.new
         } else {
             node.facts.service.unit_text.is_some()
@@ -78,7 +78,7 @@ impl HostTask for Start {
         if later {
             return Ok(Decision::all(Change::Harmless, changes));
         }
-        if unit.is_down() || (node.host.is_pod() && unit.is_stopping()) {
+        if unit.is_down() || (!node.host.supervisor().uses_systemd() && unit.is_stopping()) {
             require_safe_start(node)?;
             changes.push(Summary::new("start etcd"));
         } else if !unit.ready() && !member && !node.facts.runs_active() {
@@ -137,7 +137,7 @@ async fn start_member(
     context: &TaskContext<'_>,
     skips_boot_check: bool,
 ) -> Result<bool, TaskError> {
-    if node.host.is_pod() {
+    if !node.host.supervisor().uses_systemd() {
         return restart_pod(node, context).await;
     }
     context.progress("waiting for its peer port");
@@ -166,10 +166,10 @@ pub(crate) fn fit(node: &HostNode<'_>) -> Result<(), TaskError> {
     if !node.facts.unit.ready() {
         require_startable_pod(node)?;
     }
-    if node.facts.installation().is_foreign() && node.facts.unit.load == "not-found" {
+    if !node.facts.supervisor().uses_our_files() && node.facts.unit.load == "not-found" {
         return Err(Obstacle::NoUnit.into());
     }
-    if !node.facts.installation().has_other_unit()
+    if node.facts.supervisor().starts_by_our_unit()
         && (node.facts.service.unit_text.is_none() || node.facts.config.environment.is_none())
     {
         return Err(Obstacle::NothingToStart.into());

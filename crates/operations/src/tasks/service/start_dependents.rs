@@ -31,7 +31,7 @@ impl HostTask for StartDependents {
         if facts.service.stopped_dependents.is_empty() || !facts.unit.ready() || facts.restores.fenced {
             return Ok(Decision::Nothing);
         }
-        if node.host.is_pod() && !super::pod::is_fit_for_api_server(node) {
+        if !node.host.supervisor().uses_systemd() && !super::pod::is_fit_for_api_server(node) {
             return Ok(Decision::Nothing);
         }
         let units = Vec::from_iter(facts.service.stopped_dependents.iter().cloned()).join(", ");
@@ -39,7 +39,7 @@ impl HostTask for StartDependents {
     }
 
     async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
-        if node.host.is_pod() {
+        if !node.host.supervisor().uses_systemd() {
             return super::pod::start_api_server(node, context).await;
         }
         let limit = context.fleet.options.health_timeout;

@@ -37,7 +37,10 @@ fn find_reason_for_block(node: &HostNode<'_>) -> Option<&'static str> {
 
 impl HostTask for Stop {
     fn probe(&self, node: &HostNode<'_>) -> Option<String> {
-        if node.host.is_pod() || !node.facts.unit.is_loaded() || !node.facts.service.start_blocks.is_empty() {
+        if !node.host.supervisor().uses_systemd()
+            || !node.facts.unit.is_loaded()
+            || !node.facts.service.start_blocks.is_empty()
+        {
             return None;
         }
         Some(WouldBeStartedScript { unit: &node.layout().unit }.text())
@@ -61,7 +64,7 @@ impl HostTask for Stop {
     fn warnings(&self, node: &HostNode<'_>) -> Vec<String> {
         match find_start_hazard(node) {
             Some(hazard) => vec![format!("`start` will refuse this member, and its host should not reboot: {hazard}")],
-            None if node.host.is_pod() => {
+            None if !node.host.supervisor().uses_systemd() => {
                 vec!["etcd and the API server stay stopped until `etcd-ha start`, even after a reboot".to_owned()]
             }
             None => Vec::new(),

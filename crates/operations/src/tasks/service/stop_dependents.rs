@@ -25,7 +25,7 @@ impl HostTask for StopDependents {
     }
 
     async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
-        if node.host.is_pod() {
+        if !node.host.supervisor().uses_systemd() {
             return super::pod::stop_api_server(node, context).await;
         }
         let script = StopDependentsScript { limit: &LIMIT.as_secs(), renew: &renewed(node) };

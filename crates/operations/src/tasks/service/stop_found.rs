@@ -18,7 +18,7 @@ pub struct StopFound {}
 impl HostTask for StopFound {
     fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         let (facts, unit) = (node.facts, &node.facts.unit);
-        let is_due = facts.installation().is_foreign()
+        let is_due = !facts.supervisor().uses_our_files()
             && (!unit.stopped() || unit.is_enabled() || facts.path_problems.not_owned.is_some());
         Ok(if is_due {
             Decision::one(Change::Stop, "stop etcd: clients cannot read or write from here on")

@@ -33,7 +33,7 @@ pub(super) fn crashed(node: &HostNode<'_>) -> Result<(), TaskError> {
 
 /// The error for a member that keeps crashing.
 fn unsteady(node: &HostNode<'_>) -> TaskError {
-    if let Some(pod) = node.facts.managed_pod() {
+    if let Some(pod) = node.facts.pod_of_kubelet() {
         let last_message = exit_reason(node.facts.service.journal.lines());
         return TaskError::Turn(TurnError::Crashed {
             state: pod.describe(node.facts.unit.runs()),

@@ -3,8 +3,8 @@
 use super::{Case, case, changes, fails, nothing};
 use model::cluster::adopted::recognized;
 use model::cluster::scene::{CLUSTER, Scene, stop};
-use model::host::facts::{ConfigFolder, PathProblems, Service, UnitOwner};
-use model::host::{FOUND, HostFacts, Installation, Started};
+use model::host::facts::{ConfigFolder, PathProblems, Service};
+use model::host::{FOUND, HostFacts, OtherUnit, Started, Supervisor};
 use model::inventory::Adopted;
 use std::sync::Arc;
 
@@ -88,7 +88,7 @@ pub(super) fn cases() -> Vec<Case> {
 fn only_data_of_the_adopted_cluster_is_recognized() {
     let mut scene = found("--name=a");
     let (host, facts) = (&mut scene.inventory.hosts[0], &scene.facts["node01"]);
-    assert_eq!(facts.installation(), Installation::Foreign { runs: true });
+    assert!(facts.supervisor() == Supervisor::OtherUnit(OtherUnit::Adopted) && facts.runs_as_found());
     host.adopted = Some(Adopted {
         cluster_id: etcd::identity::ClusterId(1),
         read_only: false,
@@ -99,13 +99,13 @@ fn only_data_of_the_adopted_cluster_is_recognized() {
         host,
         "prod",
         HostFacts {
-            service: Service { unit_owner: UnitOwner::Ours, ..facts.service.clone() },
+            service: Service { supervisor: Supervisor::OwnUnit, ..facts.service.clone() },
             process: None,
             config: ConfigFolder { environment: None, ..facts.config.clone() },
             ..HostFacts::clone(facts)
         },
     );
-    assert!(!other.installation().awaits_takeover() && other.service.started.is_none());
+    assert!(!other.awaits_takeover() && other.service.started.is_none());
 }
 
 /// Changes the facts of a host.

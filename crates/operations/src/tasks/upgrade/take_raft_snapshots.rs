@@ -68,9 +68,7 @@ async fn log_suits_next_minor(cluster: &Cluster<'_>, fleet: &Fleet, front: u64) 
     }
     fleet.progress("controller", "take_raft_snapshots", format!("reading the write-ahead log of {}", host.name));
     let workspace = Workspace::from_environment(&cluster.inventory.cluster, &drop)?;
-    let log = download_log_since(&fleet.connections, &fleet.facts_cache, &workspace, host, covered + 1, MAX_LOG)
-        .await
-        .ok()??;
+    let log = download_log_since(&workspace, &fleet.at(host), covered + 1, MAX_LOG).await.ok()??;
     tokio::task::spawn_blocking(move || log.suits_next_minor(minor, covered, front)).await.ok()
 }
 

@@ -102,7 +102,7 @@ impl MemberCredentials {
         if !self.may_borrow_from(host).await? {
             return Err(TaskError::unobserved(host));
         }
-        let connection = self.connections.get(host).await?;
+        let connection = self.facts_cache.at(host).connection().await?;
         let MemberTlsFiles { ca, certificate, key } = read_member_tls_files(&connection, host).await?;
         // With etcd's authentication, only the admin certificate has all rights.
         if let Some(admin) = self.find_admin_issued_by(&ca).await {

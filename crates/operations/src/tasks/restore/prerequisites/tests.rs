@@ -5,8 +5,9 @@ use common::testing::{SHELLS, run_in, shells};
 use etcd::identity::ClusterId;
 use model::cluster::scene::Scene;
 use model::host::StaticPod;
-use model::host::facts::UnitOwner::{self, Foreign, Kubelet, Ours};
-use model::inventory::{Adopted, Supervisor};
+use model::host::Supervisor::{Kubelet, OtherUnit, OwnUnit};
+use model::host::{OtherUnit::Adopted as AdoptedUnit, Supervisor};
+use model::inventory::Adopted;
 
 const HOST: &str = r#"
 exec >/dev/null
@@ -30,17 +31,17 @@ mount_at() { echo "1 1 0:1 / $PWD/$1 rw - tmpfs tmpfs rw" >mountinfo; }
 "#;
 
 /// Returns the objection to a host with staged data, after the shell code `set_up`. Its paths begin at the top of the host.
-fn find_problem(shell: &str, owner: UnitOwner, set_up: &str) -> Option<String> {
+fn find_problem(shell: &str, owner: Supervisor, set_up: &str) -> Option<String> {
     let folder = tempfile::tempdir().unwrap();
     let top = folder.path().canonicalize().unwrap().display().to_string();
     let mut scene = Scene::deployed().facts(|facts| {
-        facts.service.unit_owner = owner;
-        facts.path_problems.not_owned = (owner == Foreign).then(|| "member".to_owned());
+        facts.service.supervisor = owner;
+        facts.path_problems.not_owned = (owner == OtherUnit(AdoptedUnit)).then(|| "member".to_owned());
         let pod = StaticPod { folder: format!("{top}/kubernetes/manifests"), user_id: 7, ..StaticPod::default() };
         facts.service.pod = (owner == Kubelet).then(|| Box::new(pod));
     });
     if owner == Kubelet {
-        let supervisor = Supervisor::StaticPod;
+        let supervisor = Supervisor::Kubelet;
         let adopted = Adopted { cluster_id: ClusterId(1), read_only: false, unread: false, supervisor };
         scene.inventory.hosts[0].adopted = Some(adopted);
     }
@@ -65,36 +66,44 @@ fn find_problem(shell: &str, owner: UnitOwner, set_up: &str) -> Option<String> {
 #[test]
 fn each_obstacle_is_named_with_its_path() {
     let table = [
-        (Ours, "", None),
-        (Foreign, "", None),
+        (OwnUnit, "", None),
+        (OtherUnit(AdoptedUnit), "", None),
         (Kubelet, "", None),
-        (Ours, "rm -r data wal config bin", None),
-        (Ours, "mount_at data", None),
-        (Ours, "mv data disk; ln -s disk data", None),
-        (Ours, "lock units/etcd.service", None),
-        (Ours, "lock data/member/wal/0.wal", None),
+        (OwnUnit, "rm -r data wal config bin", None),
+        (OwnUnit, "mount_at data", None),
+        (OwnUnit, "mv data disk; ln -s disk data", None),
+        (OwnUnit, "lock units/etcd.service", None),
+        (OwnUnit, "lock data/member/wal/0.wal", None),
         (Kubelet, "lock units", None),
-        (Ours, r#"command() { [ "$2" != sync ]; }"#, Some("the command `sync` is missing")),
-        (Ours, "mv data/member disk; ln -s ../disk data/member", Some("`/data/member` cannot be exchanged")),
-        (Ours, "mount_at data/member/wal", Some("`/data/member` cannot be moved: a file system")),
-        (Ours, "mount_at wal/wal", Some("`/wal/wal` cannot be moved: a file system")),
-        (Ours, "findmnt() { echo ro,relatime; }", Some("`/data` cannot be changed: its file system is read-only")),
-        (Ours, "lock data", Some("`/data` cannot be changed: it is immutable")),
-        (Ours, "lock wal/restore-1/new", Some("`/wal/restore-1/new` cannot be moved: it is immutable")),
-        (Ours, r#"DENIED="etcd $PWD/data/member""#, Some("`/data/member` cannot be moved: its owner")),
-        (Ours, "DENIED='etcd '", Some("no command can be run as etcd's user `etcd`")),
-        (Ours, "chmod 777 config", Some("another user than root can change `/config`")),
-        (Ours, "stat() { echo 100 0 4096 100 50; }", Some("no file can be written in `/config`")),
-        (Ours, "lock units/etcd.service.d", Some("`/etc/systemd/system/etcd.service.d` cannot be changed")),
+        (OwnUnit, r#"command() { [ "$2" != sync ]; }"#, Some("the command `sync` is missing")),
+        (OwnUnit, "mv data/member disk; ln -s ../disk data/member", Some("`/data/member` cannot be exchanged")),
+        (OwnUnit, "mount_at data/member/wal", Some("`/data/member` cannot be moved: a file system")),
+        (OwnUnit, "mount_at wal/wal", Some("`/wal/wal` cannot be moved: a file system")),
+        (OwnUnit, "findmnt() { echo ro,relatime; }", Some("`/data` cannot be changed: its file system is read-only")),
+        (OwnUnit, "lock data", Some("`/data` cannot be changed: it is immutable")),
+        (OwnUnit, "lock wal/restore-1/new", Some("`/wal/restore-1/new` cannot be moved: it is immutable")),
+        (OwnUnit, r#"DENIED="etcd $PWD/data/member""#, Some("`/data/member` cannot be moved: its owner")),
+        (OwnUnit, "DENIED='etcd '", Some("no command can be run as etcd's user `etcd`")),
+        (OwnUnit, "chmod 777 config", Some("another user than root can change `/config`")),
+        (OwnUnit, "stat() { echo 100 0 4096 100 50; }", Some("no file can be written in `/config`")),
+        (OwnUnit, "lock units/etcd.service.d", Some("`/etc/systemd/system/etcd.service.d` cannot be changed")),
         (
-            Ours,
+            OwnUnit,
             "lock units/etcd.service; echo old >units/etcd.service",
             Some("`/etc/systemd/system/etcd.service` cannot"),
         ),
-        (Foreign, "mkdir bin/etcdctl", Some("`/bin/etcdctl` cannot be replaced")),
-        (Foreign, "lock data/member/wal/0.wal", Some("`/data/member` cannot be given to the user `etcd`")),
-        (Foreign, "mv data disk; ln -s disk data", Some("`/data` cannot be given to the user `etcd`")),
-        (Foreign, "lock units/etcd.service.d/old.conf", Some("`/etc/systemd/system/etcd.service.d` has a file")),
+        (OtherUnit(AdoptedUnit), "mkdir bin/etcdctl", Some("`/bin/etcdctl` cannot be replaced")),
+        (
+            OtherUnit(AdoptedUnit),
+            "lock data/member/wal/0.wal",
+            Some("`/data/member` cannot be given to the user `etcd`"),
+        ),
+        (OtherUnit(AdoptedUnit), "mv data disk; ln -s disk data", Some("`/data` cannot be given to the user `etcd`")),
+        (
+            OtherUnit(AdoptedUnit),
+            "lock units/etcd.service.d/old.conf",
+            Some("`/etc/systemd/system/etcd.service.d` has a file"),
+        ),
         (Kubelet, r#"DENIED="7:0 $PWD/data""#, Some("etcd's user `7:0` may not change `/data`")),
         (Kubelet, "lock kubernetes", Some("`/kubernetes` cannot be changed")),
         (Kubelet, "lock kubernetes/manifests/etcd.yaml", Some("`/kubernetes/manifests/etcd.yaml` cannot be moved")),
@@ -103,7 +112,7 @@ fn each_obstacle_is_named_with_its_path() {
             "ln -sf .real kubernetes/manifests/etcd.yaml",
             Some("`/kubernetes/manifests/etcd.yaml` cannot be moved"),
         ),
-        (Ours, "exit 137", Some("the test of whether its data can be moved ended with the status 137")),
+        (OwnUnit, "exit 137", Some("the test of whether its data can be moved ended with the status 137")),
     ];
     for shell in shells(&SHELLS) {
         for (owner, set_up, expected) in table {

@@ -1,7 +1,7 @@
 //! Compares restored members with the backup. If a member refuses this machine's login, its peer port tells its hash.
 
 use common::error::line;
-use diagnosis::cause::Obstacle;
+use diagnosis::refusal::RecoveryObstacle;
 use etcd::api::{CallError, KeyHash};
 use etcd::identity::ClusterId;
 use futures::future::{join_all, try_join_all};
@@ -51,7 +51,7 @@ pub(super) async fn compare_with_backup<'a>(
     }
     let comparison = compare_with_each_other(fleet, record, denial.is_none()).await;
     if let Some(problem) = comparison.contradiction() {
-        return Err(Obstacle::RestoredDataDiffers { problem }.into());
+        return Err(RecoveryObstacle::RestoredDataDiffers { problem }.into());
     }
     let agrees_with_another = |host: &Host| comparison.hashes.len() > 1 && comparison.hashes.contains_key(&host.name);
     let mut uncompared = Vec::new();
@@ -122,10 +122,10 @@ fn judge_newest_hash(
     hash: KeyHash,
     newest: i64,
     record: &RestoreRecord,
-) -> Result<Option<Finding>, Obstacle> {
+) -> Result<Option<Finding>, RecoveryObstacle> {
     if newest < record.revision {
         let what = format!("({host} is at revision {newest}, and the backup at {})", record.revision);
-        return Err(Obstacle::RestoredDataDiffers { problem: Problem::Data(what) });
+        return Err(RecoveryObstacle::RestoredDataDiffers { problem: Problem::Data(what) });
     }
     if hash.compacted != record.compacted {
         return Ok(Some(Finding::MovedOn));
@@ -137,7 +137,12 @@ fn judge_newest_hash(
 }
 
 /// Only a client with a login can count the `keys`.
-fn require_equal(host: &str, hash: KeyHash, keys: Option<u64>, record: &RestoreRecord) -> Result<Finding, Obstacle> {
+fn require_equal(
+    host: &str,
+    hash: KeyHash,
+    keys: Option<u64>,
+    record: &RestoreRecord,
+) -> Result<Finding, RecoveryObstacle> {
     if hash.hash == record.hash && keys.is_none_or(|keys| keys == record.keys) {
         return Ok(Finding::Equal);
     }
@@ -145,10 +150,10 @@ fn require_equal(host: &str, hash: KeyHash, keys: Option<u64>, record: &RestoreR
     let hash = hash.hash;
     let backup_hash = record.hash;
     Err(match keys {
-        Some(keys) => Obstacle::UnlikeBackup { host, keys, hash, backup_keys: record.keys, backup_hash },
+        Some(keys) => RecoveryObstacle::UnlikeBackup { host, keys, hash, backup_keys: record.keys, backup_hash },
         None => {
             let what = format!("({host} differs from the backup: its hash is {hash:08x}, not {backup_hash:08x})");
-            Obstacle::RestoredDataDiffers { problem: Problem::Data(what) }
+            RecoveryObstacle::RestoredDataDiffers { problem: Problem::Data(what) }
         }
     })
 }

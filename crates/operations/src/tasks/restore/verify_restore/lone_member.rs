@@ -2,7 +2,7 @@
 
 use super::comparison::ask_peer_port;
 use crate::tasks::restore::restoring::restoring_script;
-use diagnosis::cause::Obstacle;
+use diagnosis::refusal::RecoveryObstacle;
 use etcd::api::{CallError, KeyHash};
 use hosts::fleet::{Fleet, TaskError};
 use hosts::host::Script;
@@ -64,5 +64,5 @@ async fn ask_hash_at_restored_revision(
 }
 
 fn describe_difference(what: String) -> TaskError {
-    Obstacle::RestoredDataDiffers { problem: Problem::Data(what) }.into()
+    RecoveryObstacle::RestoredDataDiffers { problem: Problem::Data(what) }.into()
 }
