@@ -42,9 +42,21 @@ pub struct Outcome {
     pub command: String,
     pub passed: bool,
     pub output: String,
-    /// Seconds. The CPU time includes that of the lab's hosts.
+    /// Seconds.
     pub wall: f64,
-    pub cpu: f64,
+    /// The CPU seconds of the test and of all that it runs on the controller.
+    pub controller_cpu: f64,
+    /// The CPU seconds of the lab's hosts.
+    pub hosts_cpu: f64,
+}
+
+/// Adds up the numbers after `label` in the lines that begin with it.
+fn sum_seconds(output: &str, label: &str) -> f64 {
+    let times = output.lines().filter_map(|line| line.strip_prefix(label));
+    times
+        .flat_map(str::split_whitespace)
+        .filter_map(|seconds| seconds.parse::<f64>().ok())
+        .fold(0.0, |sum, next| sum + next)
 }
 
 /// The end of the key of a test that runs with a new seed.
@@ -182,8 +194,8 @@ impl Case {
         let status = command.stdin(Stdio::null()).stdout(file.try_clone().unwrap()).stderr(file).status().unwrap();
         let wall = begun.elapsed().as_secs_f64();
         let mut output = String::from_utf8_lossy(&fs::read(&log).unwrap()).into_owned();
-        let times = output.lines().filter_map(|line| Some(line.split_once("cpu seconds: ")?.1));
-        let cpu = times.flat_map(str::split_whitespace).filter_map(|seconds| seconds.parse::<f64>().ok()).sum();
+        let controller_cpu = sum_seconds(&output, "cpu seconds: ");
+        let hosts_cpu = sum_seconds(&output, "hosts, cpu seconds: ");
         let mut passed = status.success() && output.contains("ok. 1 passed");
         if output.contains(HAS_TIME_LIMIT) && !self.is_in(Tier::Limits) {
             output += "no run checks its time limits: add it to `TIMED` in tests/runner/tier.rs\n";
@@ -206,6 +218,6 @@ impl Case {
             Some((variable, seed)) => format!("{} with {variable}={seed}", self.name),
             None => self.name.clone(),
         };
-        Outcome { name, command, passed, output, wall, cpu }
+        Outcome { name, command, passed, output, wall, controller_cpu, hosts_cpu }
     }
 }

@@ -30,13 +30,16 @@ pub fn print(
     }
     let passed = outcomes.len() - failed - skipped;
     outcomes.sort_by(|one, other| other.wall.total_cmp(&one.wall));
-    let times: Vec<String> =
-        outcomes.iter().map(|one| format!("{:6.1} {:6.1}  {}\n", one.wall, one.cpu, one.name)).collect();
+    let times: Vec<String> = outcomes
+        .iter()
+        .map(|one| format!("{:6.1} {:6.1} {:6.1}  {}\n", one.wall, one.controller_cpu, one.hosts_cpu, one.name))
+        .collect();
     let file = logs.join("times");
     std::fs::write(&file, times.concat()).unwrap();
-    let cpu: f64 = outcomes.iter().map(|outcome| outcome.cpu).sum();
+    let hosts_cpu: f64 = outcomes.iter().map(|outcome| outcome.hosts_cpu).sum();
+    let cpu = hosts_cpu + outcomes.iter().map(|outcome| outcome.controller_cpu).sum::<f64>();
     println!("\nThe slowest tests, of all in {}:", file.display());
-    println!("  wall    cpu\n{}", times[..times.len().min(10)].concat());
+    println!("  wall    cpu  hosts\n{}", times[..times.len().min(10)].concat());
     if let Some((count, why)) = left_out {
         println!("LEFT OUT all {count} lab tests, since no host starts here (CI FAILS FOR THIS):\n{why}");
         (skipped, is_complete) = (skipped + count, false);
@@ -46,7 +49,11 @@ pub fn print(
         Some(budget) => format!("of a budget of {budget} s"),
         None => "without a budget".to_owned(),
     };
-    println!("tier {}: {} s, and {cpu:.0} s of CPU time, {budget}", tier.name(), took.as_secs());
+    println!(
+        "tier {}: {} s, and {cpu:.0} s of CPU time ({hosts_cpu:.0} s on hosts), {budget}",
+        tier.name(),
+        took.as_secs()
+    );
     println!("{others} tests of the programs that were built are left to other tiers or parts");
     println!("{passed} passed, {failed} failed, {skipped} skipped");
     println!("this was {kind_of_run}");

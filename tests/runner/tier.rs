@@ -88,9 +88,17 @@ const CI: &[&str] = &[
     "work_tree::",
 ];
 
-/// The simulations that `make test` leaves to CI.
-const LONG_SIMULATIONS: &[&str] =
-    &["backup::retention::year_tests::", "dead_hosts::", "every_state_has_a_way_out", "mutants::"];
+/// The long tests without hosts that `make test` leaves to CI.
+const LONG_TESTS: &[&str] = &[
+    "backup::retention::year_tests::",
+    "dead_hosts::",
+    "edits::a_rollback_undoes_a_deploy_with_new_backup",
+    "edits::no_watch_outlasts",
+    "every_state_has_a_way_out",
+    "many_hosts::a_thousand_hosts_can_be_observed",
+    "mutants::",
+    "shellcheck::no_script_has_an_unset_variable",
+];
 
 /// The tests of any group that have time limits. A test that reaches a limit fails unless it is listed here.
 const TIMED: &[&str] = &[
@@ -177,7 +185,7 @@ fn lists(list: &[&str], name: &str) -> bool {
 
 /// The entries of all lists. Each has to select a test, so that a renamed test cannot leave its tier unnoticed.
 pub fn entries() -> Vec<&'static str> {
-    [QUICK, CI, LONG_SIMULATIONS, TIMED, KUBEADM, WITHOUT_HOSTS].concat()
+    [QUICK, CI, LONG_TESTS, TIMED, KUBEADM, WITHOUT_HOSTS].concat()
 }
 
 impl Tier {
@@ -200,7 +208,7 @@ impl Tier {
             (Self::Limits, _) => lists(TIMED, name),
             (Self::Kubeadm, _) => lists(KUBEADM, name),
             (Self::Full, _) => !lists(KUBEADM, name),
-            (Self::Quick, Group::Plain | Group::Simulation) => !lists(LONG_SIMULATIONS, name),
+            (Self::Quick, Group::Plain | Group::Simulation) => !lists(LONG_TESTS, name),
             (Self::Ci, Group::Plain | Group::Simulation) => true,
             (Self::Quick, _) => lists(QUICK, name),
             (Self::Ci, _) => lists(QUICK, name) || lists(CI, name),
@@ -216,7 +224,7 @@ impl Tier {
     pub fn budget(self) -> Option<f64> {
         match self {
             Self::Quick => Some(1_000.0),
-            Self::Ci => Some(4_000.0),
+            Self::Ci => Some(2_100.0),
             Self::Full | Self::Kubeadm | Self::Limits => None,
         }
     }

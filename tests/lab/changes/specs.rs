@@ -98,8 +98,7 @@ pub fn a_turn_that_shuts_clients_out_is_rolled_back() {
 }
 
 pub fn the_advice_for_a_refused_key_works() {
-    let site = Site::up(1).with_release();
-    site.run("deploy").exits(0);
+    let site = Site::deployed_alone();
     site.run_with("etcdctl -i lab.yaml put key kept").exits(0);
     site.run("backup").exits(0);
     site.run("destroy --data --yes-destroy lab").exits(0);
@@ -110,8 +109,7 @@ pub fn the_advice_for_a_refused_key_works() {
 }
 
 pub fn the_only_member_gets_its_peer_url_back_after_a_failed_change() {
-    let site = Site::up(1).with_release();
-    site.run("deploy").exits(0);
+    let site = Site::deployed_alone();
     let refuse_new_port = "[Service]\nExecStartPre=+/bin/sh -c '! grep -q :2480 /etc/etcd/active/etcd.conf'";
     let folder = "/etc/systemd/system/etcd.service.d";
     let add_drop_in =

@@ -56,7 +56,7 @@ pub fn a_backup_is_proven_and_a_bad_one_is_refused() {
         ("plain.db", &good[..8192], "is truncated"),
     ] {
         fs::write(site.path(file), bytes).unwrap();
-        site.run(&format!("backup verify {file}")).exits(4).says(&[reason]);
+        site.run(&format!("backup verify {file} -o json")).exits(4).says(&[reason]);
         site.run(&format!("restore {file} --yes-restore lab")).exits(4).says(&[reason]);
     }
     let other = concat!(env!("CARGO_MANIFEST_DIR"), "/../../crates/etcd/src/snapshot/etcd-3.5.16.db");
@@ -76,7 +76,7 @@ pub fn a_backup_is_proven_and_a_bad_one_is_refused() {
     let change = "systemctl stop etcd; sed -i s/the-whole-truth/another-truth!!/ /var/lib/etcd/member/snap/db; systemctl start etcd";
     site.lab.read("node03", change);
     eventually("node03 serves its other data", LIMIT, || site.run("health").contains("differs from the majority's"));
-    site.run("backup --from node03")
+    site.run("backup --from node03 -o json")
         .exits(4)
         .says(&["the data of node03 differs from that of node0", "`etcd-ha backup --from HOST`"]);
     site.run("backup --from node01").exits(0).says(&["that of node03, which is stale or damaged"]);

@@ -42,8 +42,7 @@ pub fn backups_are_spread_over_the_members_and_move_when_one_leaves() {
 }
 
 pub fn extra_rounds_displace_no_scheduled_backup() {
-    let site = Site::up(1).with_release();
-    site.run("deploy").exits(0);
+    let site = Site::deployed_alone();
     // The timer fires once, as at the full hour.
     site.lab.read(
         "node01",

@@ -184,8 +184,7 @@ pub fn the_job_finds_wrong_data_in_a_large_database() {
 }
 
 pub fn a_rescue_needs_only_the_release_of_its_backup() {
-    let site = Site::up(1).with_release();
-    site.run("deploy").exits(0);
+    let site = Site::deployed_alone();
     let members = Members::of(&site, 1);
     members.etcdctl(1, "put key kept");
     site.run("backup").exits(0);
@@ -198,8 +197,7 @@ pub fn a_rescue_needs_only_the_release_of_its_backup() {
 }
 
 pub fn an_inventory_without_a_version_keeps_that_of_its_cluster() {
-    let site = Site::up(1).with_release();
-    site.run("deploy").exits(0);
+    let site = Site::deployed_alone();
     site.write(&Inventory { settings: "heartbeat-interval: 110".to_owned(), ..site.inventory(1..=1) });
     crate::adoption::edit(&site, &format!("  version: {}\n", site.version), "");
     site.run("deploy").exits(0).is_healthy(1).never_says(&["take a snapshot of"]);

@@ -1,10 +1,9 @@
 //! Units that systemd stops with etcd.
 
-use crate::adoption::{adopt, existing};
+use crate::adoption::adopt;
 use crate::clients::{copy_files, start_patroni};
 use crate::members::node;
 use crate::site::Site;
-use crate::versions::default_version;
 use crate::waiting::eventually;
 use std::time::Duration;
 
@@ -21,7 +20,7 @@ fn states(site: &Site, units: &str) -> [String; 3] {
 }
 
 pub fn each_command_starts_the_units_that_it_has_stopped() {
-    let site = existing(Site::up(3).with_release(), "kubespray", Some(&default_version()));
+    let site = Site::set_up_like_kubespray();
     for (host, key) in [(1, "Requires"), (2, "BindsTo"), (3, "PartOf")] {
         add_unit(&site, host, "app", &format!("{key}=etcd.service\nAfter=etcd.service"));
         add_unit(&site, host, "web", "Requires=app.service");

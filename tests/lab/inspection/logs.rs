@@ -66,8 +66,7 @@ fn assert_no_processes(site: &Site) {
 }
 
 pub fn logs_merges_journals_and_exec_leaves_no_processes() {
-    let site = Site::up(3).with_release();
-    site.run("deploy").exits(0);
+    let site = Site::deployed();
 
     // etcd may log more lines in the meantime.
     let count = |host: usize| -> usize {

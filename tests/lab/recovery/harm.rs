@@ -99,8 +99,7 @@ pub fn a_password_that_fails_costs_neither_data_nor_service() {
 }
 
 pub fn a_restore_keeps_authentication_on() {
-    let site = Site::up(1).with_release();
-    site.run("deploy").exits(0);
+    let site = Site::deployed_alone();
     site.run("backup --to other").exits(0);
     let other_backup = crate::site::shell(&site.path(""), "ls other/*.db");
     Members::of(&site, 1).etcdctl(1, "put key 1");
@@ -195,8 +194,7 @@ pub fn root_takes_nothing_from_a_config_folder_that_another_user_has_replaced() 
 }
 
 pub fn no_playbook_changes_a_cluster_that_is_adopted_for_reading() {
-    let site = Site::up(1).with_release();
-    site.run("deploy").exits(0);
+    let site = Site::deployed_alone();
     let (id, pid) = (site.lab.read("node01", "sed -n 's/^HA_CLUSTER_ID=//p' /etc/etcd/active/etcd.conf"), site.pid(1));
     let sections = format!("adopted: {{ cluster_id: '{id}', read_only: true }}\n");
     site.write(&Inventory { sections, ..site.inventory(1..=1) });

@@ -8,8 +8,8 @@ use crate::waiting::eventually;
 use std::time::Duration;
 
 pub fn hosts_that_a_recovery_leaves_out_are_disabled_found_and_retired() {
-    let site = Site::up(3).with_release();
-    let members = backed_up(&site, &site.inventory(1..=3));
+    let site = Site::deployed_with_backup();
+    let members = Members::of(&site, 3);
     site.run("stop --limit node01").exits(0);
     members.etcdctl(2, "put key missed");
     site.run("backup").exits(0);
@@ -53,8 +53,8 @@ pub fn hosts_that_a_recovery_leaves_out_are_disabled_found_and_retired() {
 }
 
 pub fn an_undo_raises_the_revision_and_a_stranded_restore_can_be_replaced() {
-    let site = Site::up(3).with_release();
-    let members = backed_up(&site, &site.inventory(1..=3));
+    let site = Site::deployed_with_backup();
+    let members = Members::of(&site, 3);
     site.write_settings("max-txn-ops: 200");
     site.run(RESTORE).exits(0);
     kill_after(&site, &format!("{RESTORE} --again"), "stage_data: changed");
@@ -113,8 +113,7 @@ pub fn a_member_keeps_its_name_on_a_new_host_and_the_old_inventory_does_no_harm(
 }
 
 pub fn a_restore_disables_hosts_that_were_deleted_from_the_inventory() {
-    let site = Site::up(3).with_release();
-    backed_up(&site, &site.inventory(1..=3));
+    let site = Site::deployed_with_backup();
     site.run("stop --yes").exits(0);
     site.write(&site.inventory(1..=1));
     site.run(RESTORE).exits(0).is_healthy(1);

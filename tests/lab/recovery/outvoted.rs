@@ -1,11 +1,10 @@
 //! Data that only one member has: the others have started again with empty disks, or are gone.
 
-use crate::adoption::{adopt, existing};
+use crate::adoption::adopt;
 use crate::members::{Members, node};
 use crate::restore::RECOVER;
 use crate::site::{Ran, Site};
 use crate::terminal::Terminal;
-use crate::versions::default_version;
 use crate::waiting::eventually;
 use std::time::Duration;
 
@@ -49,7 +48,7 @@ fn raise_term(site: &Site, term: u64) {
 /// etcd1 on node01 is stopped, and has 5 old keys. The others have founded the cluster again, and have 20 new keys. The side with
 /// the higher raft term wins an election between them.
 fn founded_again(old_term_is_higher: bool) -> Site {
-    let site = existing(Site::up(3).with_release(), "kubespray", Some(&default_version()));
+    let site = Site::set_up_like_kubespray();
     if old_term_is_higher {
         raise_term(&site, 12);
         // A leader with a shorter log than its follower panics, and the others may then elect one of themselves.

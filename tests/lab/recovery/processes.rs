@@ -38,8 +38,7 @@ pub fn suspended_members_go_on_without_a_restart_or_a_takeover() {
 }
 
 pub fn a_single_member_keeps_the_data_in_its_deleted_files() {
-    let site = Site::up(1).with_release();
-    site.run("deploy").exits(0);
+    let site = Site::deployed_alone();
     let members = Members::of(&site, 1);
     for (deleted, commands) in [
         ("wal/*.wal", &["repair --yes"][..]),
@@ -82,8 +81,7 @@ pub fn the_printed_signal_keeps_a_member_whose_folders_are_gone() {
 }
 
 pub fn limits_are_named_and_no_restart_is_tried() {
-    let site = Site::up(1).with_release();
-    site.run("deploy").exits(0);
+    let site = Site::deployed_alone();
     site.lab.read(
         "node01",
         "cd /etc/systemd/system; mkdir -p etcd.service.d; printf '[Service]\\nLimitNOFILE=250\\n' >etcd.service.d/limit.conf

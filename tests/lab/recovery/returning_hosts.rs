@@ -3,18 +3,14 @@
 use crate::ended_access::printed_command;
 use crate::members::{Members, node};
 use crate::restore::{RECOVER, RESTORE, UNDO};
-use crate::site::{Inventory, Site};
+use crate::site::Site;
 use crate::waiting::eventually;
 use std::time::Duration;
 
 const LIMIT: Duration = Duration::from_secs(90);
 const REPLACED: &str = "etcd is not started: a newer cluster has replaced";
 
-fn deploy_with_password(site: &Site) -> Members<'_> {
-    site.write_file("root", "secret");
-    let sections = "auth: { enabled: true, password: { file: root } }\n".to_owned();
-    site.write(&Inventory { sections, ..site.inventory(1..=3) });
-    site.run("deploy").exits(0);
+fn members_as_root(site: &Site) -> Members<'_> {
     Members { flags: "--user root:secret", ..Members::of(site, 3) }
 }
 
@@ -56,8 +52,8 @@ fn assert_comes_back_after_power_cut(members: &Members<'_>, value: &str) {
 }
 
 pub fn hosts_that_missed_a_recovery_form_no_second_cluster() {
-    let site = Site::up(3).with_release();
-    let members = deploy_with_password(&site);
+    let site = Site::deployed_with_password();
+    let members = members_as_root(&site);
     let all_hosts = std::fs::read_to_string(site.path("lab.yaml")).unwrap();
     members.etcdctl(1, "put key before");
     for host in ["node02", "node03"] {
@@ -99,8 +95,8 @@ pub fn hosts_that_missed_a_recovery_form_no_second_cluster() {
 }
 
 pub fn a_cluster_comes_back_by_itself_after_a_power_cut_a_restore_and_an_undo() {
-    let site = Site::up(3).with_release();
-    let members = deploy_with_password(&site);
+    let site = Site::deployed_with_password();
+    let members = members_as_root(&site);
     members.etcdctl(1, "put key saved");
     site.run("backup").exits(0);
     members.etcdctl(1, "put key later");

@@ -142,8 +142,7 @@ pub fn data_disks_outlive_their_systems() {
 }
 
 pub fn another_data_folder_is_found() {
-    let site = Site::up(1).with_release();
-    site.run("deploy").exits(0);
+    let site = Site::deployed_alone();
     let members = Members::of(&site, 1);
     let value_of = |key: &str| members.etcdctl(1, &format!("get {key} --print-value-only"));
     let run_line = |advice: &Ran, words: &str| {
@@ -198,8 +197,7 @@ pub fn another_data_folder_is_found() {
 }
 
 pub fn data_is_found_by_its_content() {
-    let site = Site::up(1).with_release();
-    site.run("deploy").exits(0);
+    let site = Site::deployed_alone();
     let members = Members::of(&site, 1);
     let etcdctl = members.etcdctl_line(1);
     let value = || members.etcdctl(1, "get key --print-value-only");

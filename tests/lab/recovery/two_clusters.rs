@@ -1,9 +1,8 @@
 //! An adopted cluster in which most hosts have founded a second one, as kubeadm's members do after they lose their data.
 
-use crate::adoption::{adopt, edit, existing, inventory};
+use crate::adoption::{adopt, edit, inventory};
 use crate::members::node;
 use crate::site::{Ran, Site};
-use crate::versions::default_version;
 use crate::waiting::eventually;
 use std::time::Duration;
 
@@ -26,7 +25,7 @@ fn cluster_on(site: &Site, host: usize) -> String {
 
 /// etcd1 goes on alone with the adopted ID, and the key `side` is `old` there. On etcd2 and etcd3, the key is `new`.
 fn split_cluster() -> Site {
-    let site = existing(Site::up(3).with_release(), "kubespray", Some(&default_version()));
+    let site = Site::set_up_like_kubespray();
     site.lab.read("node01", "/root/ctl put side old");
     adopt(&site, "");
     for host in ["node02", "node03"] {

@@ -69,7 +69,7 @@ pub fn a_password_is_enough_for_every_command() {
     for command in ["deploy", "restart", "replace node02", "remove node02", "maintain"] {
         site.run(command).exits(4).says(&["refuses the password"]);
     }
-    site.run("backup").exits(3).says(&["refuses the password"]);
+    site.run("backup -o json").exits(3).says(&["refuses the password"]);
     assert_eq!(site.pids(), pids);
     site.lab.read("node02", "systemctl stop etcd");
     site.run("repair").exits(3).says(&["correct the password"]);
@@ -161,7 +161,7 @@ pub fn an_old_copy_undoes_nothing() {
     site.run("certs issue --name late").exits(0);
     let (second, late) = (Client::with_files_of(&site, "app", "second"), Client::with_files_of(&site, "late", "late"));
     load(&site, "old");
-    site.run("certs revoke app --frozen-pki").exits(4).says(&["would change the PKI folder"]);
+    site.run("certs revoke app --frozen-pki -o json").exits(4).says(&["would change the PKI folder"]);
     site.run("certs revoke app").exits(0).says(&[CHANGED]);
     load(&site, "old");
     site.run("certs revoke late").exits(0).says(&["`late` is revoked"]);

@@ -104,7 +104,7 @@ pub fn no_credential_and_no_entry_promises_a_limit_that_does_not_hold() {
     for words in
         ["client --name app --prefix /app/", "patroni --role --scope main", "prometheus", "prometheus --dry-run"]
     {
-        site.run(&format!("connect {words}")).exits(4).says(&["opens all keys", "--all-keys"]);
+        site.run(&format!("connect {words} -o json")).exits(4).says(&["opens all keys", "--all-keys"]);
     }
     assert!(fs::read_dir(site.path("lab.pki/clients")).into_iter().flatten().next().is_none());
     site.run("connect prometheus --all-keys").exits(0);

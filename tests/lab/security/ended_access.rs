@@ -96,8 +96,7 @@ fn run_as_colleague(site: &Site, words: &str) -> Ran {
 
 pub fn a_colleague_can_revoke_every_issued_certificate() {
     const UNRECORDED: &str = "no host has recorded";
-    let site = Site::up(1).with_release();
-    site.run("deploy").exits(0);
+    let site = Site::deployed_alone();
     shell(&site.path(""), "cp -a lab.pki colleague.pki");
     edit(&site, "connect_timeout: 3s", "connect_timeout: 20s");
 

@@ -6,8 +6,7 @@ use crate::terminal::Terminal;
 use std::fs;
 
 pub fn connect_keeps_the_rights_that_others_granted() {
-    let site = Site::up(1).with_release();
-    site.run("deploy").exits(0);
+    let site = Site::deployed_alone();
     let etcdctl = |words: &str| site.run_with(&format!("etcdctl -i lab.yaml {words}"));
     let may = |words: &str| etcdctl(&format!("--client shop {words}")).exits(0);
     let may_not = |words: &str| etcdctl(&format!("--client shop {words}")).exits(1).says(&["permission denied"]);

@@ -138,7 +138,12 @@ impl Lab {
 
     /// The first free lab, without hosts.
     pub fn empty() -> Self {
-        let lab = Self::lease();
+        Self::empty_preferring(&[])
+    }
+
+    /// The same, with the first of these IDs that is free, if any is.
+    pub fn empty_preferring(ids: &[u8]) -> Self {
+        let lab = Self::lease(ids);
         lab.run(&["down"]);
         // This file marks a lab that a killed test left behind. Labs without it belong to a user.
         let folder = lab.folder();
@@ -148,11 +153,11 @@ impl Lab {
     }
 
     // Lab 0 is used by the demo and by inventories/prod.yaml.
-    fn lease() -> Self {
+    fn lease(preferred_ids: &[u8]) -> Self {
         fs::create_dir_all(base()).expect("the folder of labs cannot be made");
         let is_sweep = std::env::var_os("ETCD_HA_SOAK_ROUNDS").is_some();
         loop {
-            for id in 1..=9 {
+            for id in preferred_ids.iter().copied().chain(1..=9) {
                 let lease = File::create(base().join(format!("lease-{id}"))).expect("a lease cannot be made");
                 let folder = base().join(id.to_string());
                 if lease.try_lock().is_ok() && (!folder.exists() || folder.join("test").exists()) {

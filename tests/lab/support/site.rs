@@ -205,7 +205,7 @@ impl Site {
     pub fn run_with(&self, words: &str) -> Ran {
         let begun = Instant::now();
         let output = self.command(words).output().unwrap();
-        Ran::new(words, &output, begun.elapsed())
+        Ran::new(words, &output, begun.elapsed()).with_run_logs(self.folder.path())
     }
 
     /// Runs a command line that `etcd-ha` printed, without its first word, in a shell.
@@ -216,7 +216,7 @@ impl Site {
         command.current_dir(self.folder.path()).envs(inner.get_envs().filter_map(|(name, value)| Some((name, value?))));
         let begun = Instant::now();
         let output = command.output().unwrap();
-        Ran::new(line, &output, begun.elapsed())
+        Ran::new(line, &output, begun.elapsed()).with_run_logs(self.folder.path())
     }
 
     /// Like [`Site::run`], but does not wait.
@@ -224,7 +224,9 @@ impl Site {
         let words = with_defaults(words);
         let mut command = self.command(&words);
         let child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-        Running::of(words, child)
+        let mut running = Running::of(words, child);
+        running.folder = Some(self.folder.path().into());
+        running
     }
 
     /// The files on a host, one per line: mode, owner, size and modification time. Logs and etcd's data are left out.

@@ -8,8 +8,7 @@ use crate::site::{Inventory, Site, shell};
 const EXTRA_NAME: &str = "extra_names: [etcd.lab.test]";
 
 pub fn the_ca_is_enough_and_a_plan_needs_no_key() {
-    let site = Site::up(1).with_release();
-    site.run("deploy").exits(0);
+    let site = Site::deployed_alone();
     check_copies_of_folder(&site);
     let inventory = move_ca_to_repository(&site, 1);
     let owner = Colleague::with_key(&site, "owner");

@@ -1,8 +1,10 @@
 //! Runs of `etcd-ha`, and checks of their output.
 
+use std::fs;
 use std::io::{BufRead as _, BufReader, Read as _};
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 #[track_caller]
 fn host_before(text: &str, words: &str) -> usize {
@@ -17,11 +19,13 @@ pub struct Running {
     begun: Instant,
     /// What was read from its stderr so far.
     read: Vec<u8>,
+    /// The operator's folder, if the logs of runs are there.
+    pub(super) folder: Option<PathBuf>,
 }
 
 impl Running {
     pub fn of(words: String, child: Child) -> Self {
-        Self { words, child: Some(child), begun: Instant::now(), read: Vec::new() }
+        Self { words, child: Some(child), begun: Instant::now(), read: Vec::new(), folder: None }
     }
 
     /// Sends a signal, for example `INT`.
@@ -83,7 +87,11 @@ impl Running {
     pub fn wait(mut self) -> Ran {
         let mut output = self.child.take().unwrap().wait_with_output().unwrap();
         output.stderr.splice(0..0, std::mem::take(&mut self.read));
-        Ran::new(&self.words, &output, self.begun.elapsed())
+        let ran = Ran::new(&self.words, &output, self.begun.elapsed());
+        match &self.folder {
+            Some(folder) => ran.with_run_logs(folder),
+            None => ran,
+        }
     }
 }
 
@@ -105,6 +113,8 @@ pub struct Ran {
     pub stdout: String,
     pub stderr: String,
     pub took: Duration,
+    /// The events in the logs of its runs, as JSON lines.
+    logged: String,
 }
 
 #[allow(clippy::wrong_self_convention, reason = "the checks are chained")]
@@ -112,12 +122,41 @@ impl Ran {
     pub fn new(words: &str, output: &Output, took: Duration) -> Self {
         let text = |bytes: &[u8]| String::from_utf8(bytes.to_vec()).expect("the output is not UTF-8");
         let (stdout, stderr) = (text(&output.stdout), text(&output.stderr));
-        Self { words: words.to_owned(), code: output.status.code(), stdout, stderr, took }
+        Self { words: words.to_owned(), code: output.status.code(), stdout, stderr, took, logged: String::new() }
+    }
+
+    /// Adds the logs that runs have written below the operator's folder since this one began.
+    pub(super) fn with_run_logs(mut self, operators_folder: &Path) -> Self {
+        let begun = SystemTime::now() - self.took;
+        let state = operators_folder.join("state/etcd-ha");
+        let clusters = fs::read_dir(state).into_iter().flatten();
+        for log in clusters.filter_map(|cluster| fs::read_dir(cluster.unwrap().path().join("runs")).ok()).flatten() {
+            let log = log.unwrap();
+            if log.metadata().unwrap().modified().unwrap() > begun {
+                self.logged += &String::from_utf8_lossy(&fs::read(log.path()).unwrap());
+            }
+        }
+        self
+    }
+
+    /// The `kind` of each failure, refusal or finding: from the output with `-o json`, and from the logs of runs.
+    fn list_kinds(&self) -> Vec<String> {
+        let lines = self.stdout.lines().chain(self.logged.lines());
+        let objects = lines.filter_map(|line| serde_json::from_str::<serde_json::Value>(line).ok());
+        objects.filter_map(|object| Some(object["kind"].as_str()?.to_owned())).collect()
+    }
+
+    /// Checks the exit code, and the `kind` of a failure or a refusal. A command that makes no run needs `-o json`.
+    #[track_caller]
+    pub fn fails(self, code: i32, kind: &str) -> Self {
+        let kinds = self.list_kinds();
+        assert!(kinds.iter().any(|found| found == kind), "expected the kind {kind} in {kinds:?}\n{}", self.report());
+        self.exits(code)
     }
 
     /// The arguments, the exit code and the whole output.
     pub fn report(&self) -> String {
-        let Self { words, code, stdout, stderr, took } = self;
+        let Self { words, code, stdout, stderr, took, .. } = self;
         format!("etcd-ha {words}: exit code {code:?} after {took:?}\n--- stdout\n{stdout}--- stderr\n{stderr}---")
     }
 
