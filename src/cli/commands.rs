@@ -135,7 +135,8 @@ fn run(args: impl Iterator<Item = OsString>, output: Output) -> ExitStatus {
         if error.exit() != ExitStatus::Interrupted {
             output.err(&error.render());
         }
-        if prints_json {
+        // `certs export` may write a key to stdout, which then leads into a file.
+        if prints_json && error.exit() != ExitStatus::Usage && words != "certs export" {
             print_as_json(&error, &output);
         }
         error.exit()

@@ -99,13 +99,7 @@ impl Operation {
         select_hosts(&inventory, &self.limit)?;
         require_known_version(&inventory.version)?;
         limits::allow_connections(inventory.hosts.len())?;
-        // The members would replace the backups that the key can read. A command might ask for a passphrase at every deploy.
-        if matches!(options.intent, Intent::Deploy { .. })
-            && inventory.backup.has_own_schedule()
-            && matches!(inventory.backup.identity, Some(storage::SecretSource::File(_)))
-        {
-            storage::encryption::check_identity(inventory.backup.identity.as_ref(), &inventory.backup.recipients)?;
-        }
+        check_backup_key_before_deploy(&inventory, &options.intent)?;
         let become_password = self.become_password.read(context)?;
         let password = self.login.read(context)?;
         let RollingArgs { probe, pause: pauses, .. } = options.rolling;
@@ -127,8 +121,6 @@ impl Operation {
         announce_run(&reporter, &inventory, &options, &user);
         report_round_trips(context, &reporter);
         let (credentials, asker) = credentials(context, password, &reporter);
-        let provisioning = options.provisioning.as_ref();
-        let ca_passphrase = provisioning.map(|provisioning| provisioning.ca_passphrase.clone());
         let (health_timeout, forks) = (self.health_timeout, self.forks.into());
         let mut host_options = FleetOptions::new(credentials, become_password, Patience::default().call, forks);
         host_options.direct = self.direct;
@@ -142,8 +134,11 @@ impl Operation {
         host_options.run = Some(RunName { id: run_id(), by: user, command: options.command.to_owned() });
         host_options.invocation = context.describe_invocation(&inventory);
         host_options.invocation.playbook.clone_from(&options.own_playbook);
-        host_options.bandwidth = provisioning.and_then(|provisioning| provisioning.bandwidth.clone());
-        host_options.passphrase_provider = ca_passphrase.map(|flags| flags.provider(asker.clone(), reporter.clone()));
+        if let Some(provisioning) = &options.provisioning {
+            host_options.bandwidth.clone_from(&provisioning.bandwidth);
+            host_options.passphrase_provider =
+                Some(provisioning.ca_passphrase.clone().provider(asker.clone(), reporter.clone()));
+        }
         let request = build_request(inventory.clone(), self.limit, &options);
         host_options.silence.set_needed_addresses(request.list_needed_addresses());
         let execution =
@@ -244,4 +239,16 @@ fn build_request(inventory: Arc<Inventory>, limit: Vec<String>, options: &RunOpt
         dry_run: options.rolling.dry_run,
         nonce: rand::random(),
     }
+}
+
+/// Fails if the members would replace the backups that the key can read. Only a file is checked, since a command might ask for a
+/// passphrase at every deploy.
+fn check_backup_key_before_deploy(inventory: &Inventory, intent: &Intent) -> Result<(), Error> {
+    if matches!(intent, Intent::Deploy { .. })
+        && inventory.backup.has_own_schedule()
+        && matches!(inventory.backup.identity, Some(storage::SecretSource::File(_)))
+    {
+        storage::encryption::check_identity(inventory.backup.identity.as_ref(), &inventory.backup.recipients)?;
+    }
+    Ok(())
 }

@@ -227,7 +227,7 @@ impl Hosts {
         risks.extend(describe_gateway_collisions(&inventory, hosts, &facts, user_table, has_auth));
         risks.extend(inventory.warn_of_single_member());
         risks.extend(inventory.warnings.iter().cloned());
-        let old_systemd = find_host_with_old_systemd(hosts, &facts);
+        let old_systemd = object_to_old_systemd(hosts, &facts);
         let has_old_systemd = old_systemd.is_some();
         if let Some(obstacle) = old_systemd {
             risks.insert(0, obstacle.to_string());
@@ -293,7 +293,7 @@ async fn search_for_v2_keys(
     }
 }
 
-fn find_host_with_old_systemd(hosts: &[Host], facts: &[Arc<HostFacts>]) -> Option<AdoptionObstacle> {
+fn object_to_old_systemd(hosts: &[Host], facts: &[Arc<HostFacts>]) -> Option<AdoptionObstacle> {
     hosts.iter().zip(facts).find_map(|(host, facts)| {
         let version = find_too_old_systemd(facts)?;
         Some(AdoptionObstacle::OldSystemd { host: host.name.clone(), version })

@@ -67,7 +67,7 @@ pub fn a_deleted_prefix_comes_back_without_preparation() {
     site.assert_unchanged(&before);
     assert_eq!(site.run(&format!("backup diff {name}")).stdout, "deleted  app/1\ndeleted  app/2\nadded    later\n");
     site.run("backup list").exits(0).says(&["rewound: 3 keys"]);
-    site.run("backup verify latest -o json").exits(2).says(&["there is no backup"]);
+    site.run("backup verify latest").exits(2).says(&["there is no backup"]);
     site.run(&format!("backup put-back {} --prefix app/", name.trim_start_matches("lab.backups/"))).exits(0);
     assert_eq!(members.etcdctl(2, "get app/1 --print-value-only"), "one");
     let saved = files_below(&site.path("state/etcd-ha/lab/wal"));
@@ -76,7 +76,7 @@ pub fn a_deleted_prefix_comes_back_without_preparation() {
         [0o600; 2]
     );
     assert_eq!(shell(&site.path("state/etcd-ha/lab"), "ls -A incoming"), "");
-    site.run("backup rewind --before-revision 999 -o json").exits(2).says(&["there is no revision 999"]);
+    site.run("backup rewind --before-revision 999").exits(2).says(&["there is no revision 999"]);
     site.run("backup rewind --at 1m -o json").exits(4).says(&["`backup.rewind` was off", "backup timeline"]);
 }
 

@@ -184,7 +184,7 @@ pub fn a_revoked_client_stays_out() {
     let site = Site::up(3).with_releases(&["3.4.23"]);
     site.write(&Inventory { version: "3.4.23".to_owned(), ..site.inventory(1..=3) });
     site.run("deploy").exits(0);
-    site.run("certs revoke app -o json").exits(2).says(&["no client certificate `app`"]);
+    site.run("certs revoke app").exits(2).says(&["no client certificate `app`"]);
     site.run("certs issue --name other").exits(0);
     site.run("certs issue --name app").exits(0);
     let (other, replaced) =

@@ -212,11 +212,9 @@ fn advise_new_ca_before_revocation(refusal: Refusal, name: &str, names_own_ca: b
 }
 
 fn advise_on_missing_files(refusal: Refusal, adopt_command: Option<String>) -> Refusal {
-    refusal.text(Also, "put them back").text(
-        OrElse,
-        match adopt_command {
-            Some(line) => format!("let etcd-ha issue new ones: `{line}` copies the CA key"),
-            None => "go on without that host until `etcd-ha certs rotate-ca` has made a new CA".to_owned(),
-        },
-    )
+    let alternative = match adopt_command {
+        Some(line) => format!("let etcd-ha issue new ones: `{line}` copies the CA key"),
+        None => "go on without that host until `etcd-ha certs rotate-ca` has made a new CA".to_owned(),
+    };
+    refusal.text(Also, "put them back").text(OrElse, alternative)
 }

@@ -136,10 +136,7 @@ impl From<ConnectionObstacle> for Refusal {
                 "no present member would stay: add the new host to the inventory and deploy, give the clients its \
                  endpoint, and then remove this member; `--cut-off-clients` goes on nevertheless",
             ),
-            ConnectionObstacle::LosesNames { names, .. } => refusal.text(
-                Also,
-                format!("add `extra_names: {names:?}` to that host; `extra_names: [localhost]` drops them all"),
-            ),
+            ConnectionObstacle::LosesNames { names, .. } => advise_on_lost_names(refusal, &names),
             ConnectionObstacle::TlsConflict { kind, .. } => refusal.text(Also, kind.hint()),
             ConnectionObstacle::PeersUseTlsNow => refusal.text(
                 Also,
@@ -339,4 +336,8 @@ fn advise_extra_name(refusal: Refusal, address: &str) -> Refusal {
                  address is gone"
         ),
     )
+}
+
+fn advise_on_lost_names(refusal: Refusal, names: &[String]) -> Refusal {
+    refusal.text(Also, format!("add `extra_names: {names:?}` to that host; `extra_names: [localhost]` drops them all"))
 }

@@ -20,7 +20,7 @@ pub enum Occasion {
 /// A digest of the specs of all members, in any order.
 #[must_use]
 pub fn digest_of_specs(inventory: &Inventory) -> String {
-    let text = |host: &Host| serde_json::to_string(&MemberSpec::of(inventory, host)).unwrap_or_default();
+    let text = |host: &Host| MemberSpec::of(inventory, host).to_text_for_digest();
     let mut specs: Vec<String> = inventory.hosts.iter().map(text).collect();
     specs.sort();
     sha256(specs.concat()).chars().take(16).collect()

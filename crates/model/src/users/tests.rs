@@ -278,11 +278,13 @@ fn a_stored_entry_of_either_format_equals_its_declaration() {
         ("{ user: web, password: { file: p } }", "user web, no rights, password"),
         ("{ kind: kubernetes, user: api }", "user api, all rights"),
         ("{ read: [/shared/], write: [/shop/], password: { file: p } }", "read /shared/, write /shop/, password"),
-        (r#"{ write: ["/a, user b/", /c/] }"#, "write /a, user b/, write /c/"),
+        (r#"{ user: "Acme, Inc", write: [/a/, /c/] }"#, "user Acme, Inc, write /a/, write /c/"),
     ] {
         let inventory = parse(&format!("clients: {{ shop: {entry} }}")).unwrap();
         let declared = ClientSpec::of(&inventory.users.clients[0]);
         assert_eq!(read(format_1.into()), declared, "{entry}");
+        let hashed = crate::inventory::MemberSpec::of(&inventory, &inventory.hosts[0]).to_text_for_digest();
+        assert!(hashed.contains(&format!(r#""clients":{{"shop":"{format_1}"}}"#)), "{hashed}");
         assert_eq!(read(serde_json::to_value(&declared).unwrap()), declared, "{entry}");
     }
 }

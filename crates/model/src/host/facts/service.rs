@@ -6,7 +6,6 @@ use std::collections::{BTreeMap, BTreeSet};
 /// How the member is started, and how its start goes.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Service {
-    /// Decisions use [`HostFacts::installation`](super::HostFacts::installation).
     pub supervisor: Supervisor,
     /// The manifests, if the inventory is of a cluster of kubeadm.
     pub pod: Option<Box<crate::host::StaticPod>>,

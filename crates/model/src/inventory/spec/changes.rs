@@ -167,6 +167,15 @@ impl MemberSpec {
         serde_json::to_value(self).unwrap_or_default()
     }
 
+    /// The JSON of format 1. Hosts store digests of this text, and those of earlier releases have to stay comparable.
+    pub(crate) fn to_text_for_digest(&self) -> String {
+        let mut value = self.to_value();
+        for (name, client) in &self.shared.clients {
+            value["clients"][name] = Value::String(client.to_string());
+        }
+        value.to_string()
+    }
+
     fn keys(&self) -> BTreeMap<String, String> {
         let mut keys = BTreeMap::new();
         add_keys("", &self.to_value(), &mut keys);

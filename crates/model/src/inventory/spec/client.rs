@@ -62,28 +62,26 @@ impl ClientSpec {
 
     /// Reads an entry of format 1, which is one text, such as `user web, read /shared/, password`.
     fn from_format_1(text: &str) -> Self {
-        let mut spec = Self::default();
-        let mut prefixes: Vec<(String, Access)> = Vec::new();
-        for part in text.split(", ") {
-            let is_before_prefixes = prefixes.is_empty();
-            match part.split_once(' ').unwrap_or((part, "")) {
-                ("absent", "") if is_before_prefixes => spec.is_absent = true,
-                ("user", user) if is_before_prefixes => spec.user = Some(user.to_owned()),
-                ("all", "rights") if is_before_prefixes => spec.is_root = true,
-                ("read", "all keys") if is_before_prefixes => spec.all_keys = Some(Access::Read),
-                ("write", "all keys") if is_before_prefixes => spec.all_keys = Some(Access::Write),
-                ("read", prefix) => prefixes.push((prefix.to_owned(), Access::Read)),
-                ("write", prefix) => prefixes.push((prefix.to_owned(), Access::Write)),
-                ("password", "") => spec.has_password = true,
-                // This is `no rights`, or the rest of a prefix that has a comma.
-                _ => {
-                    if let Some((prefix, _)) = prefixes.last_mut() {
-                        *prefix += &format!(", {part}");
-                    }
-                }
-            }
+        if text == "absent" {
+            return Self { is_absent: true, ..Self::default() };
         }
-        spec.prefixes = prefixes.into_iter().collect();
+        let mut spec = Self::default();
+        // A user's name may have commas, but a prefix may not. So the parts are read from the end, until only the user is left.
+        let mut parts: Vec<&str> = text.split(", ").collect();
+        while let Some(part) = parts.last() {
+            match part.split_once(' ').unwrap_or((part, "")) {
+                ("password", "") => spec.has_password = true,
+                ("no", "rights") => {}
+                ("all", "rights") => spec.is_root = true,
+                ("read", "all keys") => spec.all_keys = Some(Access::Read),
+                ("write", "all keys") => spec.all_keys = Some(Access::Write),
+                ("read", prefix) => _ = spec.prefixes.insert(prefix.to_owned(), Access::Read),
+                ("write", prefix) => _ = spec.prefixes.insert(prefix.to_owned(), Access::Write),
+                _ => break,
+            }
+            parts.pop();
+        }
+        spec.user = parts.join(", ").strip_prefix("user ").map(str::to_owned);
         spec
     }
 }

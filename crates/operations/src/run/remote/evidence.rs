@@ -145,9 +145,15 @@ impl Remote<'_> {
         let fleet = &*self.fleet;
         hosts.retain(|host| !evidence.cluster.members.answers.contains_key(host));
         let answering = fleet.clients.find_answering_members(&hosts).await;
-        let refusing = answering.iter().filter(|(_, report)| report.is_none());
-        evidence.cluster.members.refusing.extend(refusing.map(|(host, _)| host.clone()));
-        evidence.cluster.members.answers.extend(hosts.into_iter().map(|host| (host, None)).chain(answering));
+        let members = &mut evidence.cluster.members;
+        // A member that stays silent has no report.
+        members.answers.extend(hosts.into_iter().map(|host| (host, None)));
+        for (host, report) in answering {
+            if report.is_none() {
+                members.refusing.push(host.clone());
+            }
+            members.answers.insert(host, report);
+        }
     }
 
     async fn read_logs(&self, evidence: &mut Evidence) {
