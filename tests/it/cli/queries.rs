@@ -236,7 +236,10 @@ fn health_without_certificates() {
                  hint: `etcd-ha deploy` makes them; on another controller, copy the CA from the one that deployed; \
                  `etcd-ha adopt` reads a cluster that was set up otherwise\n";
     assert_eq!(desk.run("health -i prod.yaml"), said(1, "", words));
-    assert_eq!(desk.run("-o json health -i prod.yaml"), said(1, "", words));
+    let as_json = desk.run("-o json health -i prod.yaml");
+    assert_eq!(as_json, said(1, &as_json.stdout, words));
+    let event: serde_json::Value = serde_json::from_str(&as_json.stdout).unwrap();
+    assert_eq!((&event["event"], &event["kind"]), (&"error".into(), &"pki.no-certificates".into()));
     assert_eq!(desk.names(), ["prod.yaml"]);
 }
 

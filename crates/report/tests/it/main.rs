@@ -167,7 +167,7 @@ fn every_event_has_its_json_line() {
         ),
         (
             finished("node01", "start", failed, 0.0),
-            r#""event":"task_finished","host":"node01","task":"start","outcome":"failed","error":"no\nspace","hint":"free some","seconds":0.0}"#,
+            r#""event":"task_finished","host":"node01","task":"start","outcome":"failed","kind":"failed","error":"no\nspace","hint":"free some","seconds":0.0}"#,
         ),
         (warning("even"), r#""event":"warning","message":"even"}"#),
         (warning_on_host, r#""event":"warning","host":"node01","message":"clock \u001b[31m"}"#),
