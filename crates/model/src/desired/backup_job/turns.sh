@@ -58,7 +58,8 @@ took_it() {
       seen="$seen $id"
       case $answer in *'keys([])') ttl=${answer#*TTL\(} ttl=${ttl%%s*};; *) continue;; esac
       if [ "$ttl" = "$DONE" ]; then found="$found $id"; fi
-      case " $WORKING " in *" $ttl "*) working=${working:-$id} working_ttl=$ttl;; esac
+      # A message from before the member has begun this round is about an earlier round.
+      case " $WORKING " in *" $ttl "*) working=${working:-$id} working_ttl=$ttl found='';; esac
     done
     if [ -n "$found" ]; then
       # These leases may outlive the round, and must not count for the next one.
