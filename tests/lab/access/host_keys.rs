@@ -101,7 +101,7 @@ pub fn trust_learns_host_keys_through_a_jump_host() {
     let prints: Vec<String> = (1..=3).map(|host| hosts.fingerprint(host)).collect();
     let unknown = format!("the host key of `{}:22` is unknown: ssh-ed25519 {}", site.lab.address(1), prints[0]);
     for words in ["plan", "deploy"] {
-        site.run(words).exits(1).says(&[
+        site.run(words).fails(1, "ssh.host-key-unknown").says(&[
             &unknown,
             "`etcd-ha ssh trust`",
             "`ssh-keygen -lf /etc/ssh/ssh_host_ed25519_key.pub`",

@@ -162,7 +162,7 @@ pub fn members_are_restarted_stopped_started_and_rolled_back() {
         .never_says(&["would be refused"]);
     let plan = site.run("restart --dry-run --limit node03").exits(4);
     assert!(plan.contains("would be refused: `node02` is already down"), "{plan:?}");
-    site.run("stop --limit node01").exits(4).says(&[
+    site.run("stop --limit node01").fails(4, "gate.already-down").says(&[
         "not stopped: `node02` is already down, and the quorum would be lost",
         "`etcd-ha start --limit node02` starts it",
     ]);

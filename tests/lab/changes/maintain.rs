@@ -127,7 +127,7 @@ pub fn space_is_freed_without_a_restart() {
     // Full of live data.
     assert!(clients.fill(keys("live/", 2000)));
     let hint = ["live keys fill it", "`quota-backend-bytes: 1GiB`", "`etcd-ha usage`"];
-    maintain().exits(3).says(&["the cluster refuses writes"]).says(&hint);
+    maintain().fails(3, "cluster.still-full").says(&hint);
     site.run("health").exits(3).says(&["NOSPACE"]);
 
     // Full of history. The run is killed after the first member.

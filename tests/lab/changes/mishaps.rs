@@ -160,7 +160,7 @@ pub fn a_disconnected_host_rolls_back_a_bad_change_by_itself() {
 
     let (running, first) = deploy_up_to_activation(&site, REFUSED, "--health-timeout 3");
     site.lab.run(&["cut", &node(first)]);
-    running.wait().exits(1).says(&[out_of_reach]);
+    running.wait().fails(1, "change.out-of-reach").says(&[out_of_reach]);
     // The connection may break before or after the restart. This is the worse case.
     site.lab.read(&node(first), "systemctl restart --no-block etcd");
     // The timeout of 3 s and the grace period of 30 s pass.
@@ -176,7 +176,7 @@ pub fn a_disconnected_host_rolls_back_a_bad_change_by_itself() {
 
     let (running, first) = deploy_up_to_activation(&site, GOOD, "");
     site.lab.run(&["cut", &node(first)]);
-    running.wait().exits(1).says(&[out_of_reach]);
+    running.wait().fails(1, "change.out-of-reach").says(&[out_of_reach]);
     site.lab.run(&["heal", &node(first)]);
     site.wait_until_healthy();
     site.run("deploy").exits(0).is_healthy(3);

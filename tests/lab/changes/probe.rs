@@ -87,7 +87,7 @@ pub fn a_drill_kills_the_leader_and_starts_it_again() {
     assert_eq!(killed.len(), 1, "{killed:?}");
 
     site.lab.read("node03", "systemctl stop etcd");
-    site.run("drill --yes --member node01").exits(4).says(&["`node03` is already down"]);
+    site.run("drill --yes --member node01").fails(4, "gate.already-down").says(&["`node03` is already down"]);
     site.lab.read("node03", "systemctl start etcd");
 
     // The host starts the member by itself if the run is killed.

@@ -153,7 +153,7 @@ pub fn a_cluster_with_expired_certificates_moves_after_a_stop() {
     members.etcdctl(1, "put before kept");
     install(&site);
     expire_certificates(&site, &members);
-    site.run("deploy").exits(4).says(&["it is unknown whether it votes"]);
+    site.run("deploy").fails(4, "gate.no-tls");
     site.run("stop --yes").exits(0);
     site.run("deploy").exits(0).is_healthy(3);
     assert_eq!(members.etcdctl(2, "get before --print-value-only"), "kept");

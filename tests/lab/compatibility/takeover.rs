@@ -136,7 +136,7 @@ pub fn a_takeover_keeps_only_what_was_in_effect() {
         "--take-over --allow-outage",
     ]);
     assert!(inventory(&site).contains("client_certificates: require"));
-    site.run("deploy --take-over").exits(4).says(&["two members cannot spare one", "--allow-outage"]);
+    site.run("deploy --take-over").fails(4, "adoption.two-members");
     site.run("deploy --take-over --allow-outage").exits(0).is_healthy(2);
     assert_eq!(site.lab.read("node02", "stat -c %U /var/log/db /var/log/db/postgres.log"), "dcs\nroot");
     assert_eq!(site.lab.read("node01", "stat -c %U /var/log/db/etcd.log"), "etcd");

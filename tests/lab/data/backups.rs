@@ -57,10 +57,10 @@ pub fn a_backup_is_proven_and_a_bad_one_is_refused() {
     ] {
         fs::write(site.path(file), bytes).unwrap();
         site.run(&format!("backup verify {file} -o json")).exits(4).says(&[reason]);
-        site.run(&format!("restore {file} --yes-restore lab")).exits(4).says(&[reason]);
+        site.run(&format!("restore {file} --yes-restore lab")).fails(4, "task.bad-backup").says(&[reason]);
     }
     let other = concat!(env!("CARGO_MANIFEST_DIR"), "/../../crates/etcd/src/snapshot/etcd-3.5.16.db");
-    site.run(&format!("restore {other} --yes-restore lab")).exits(4).says(&["a backup of another cluster"]);
+    site.run(&format!("restore {other} --yes-restore lab")).fails(4, "restore.other-cluster");
     site.run(&format!("restore {other} --other-cluster --dry-run")).exits(0);
 
     // These hosts have no programs for copies.
@@ -77,8 +77,8 @@ pub fn a_backup_is_proven_and_a_bad_one_is_refused() {
     site.lab.read("node03", change);
     eventually("node03 serves its other data", LIMIT, || site.run("health").contains("differs from the majority's"));
     site.run("backup --from node03 -o json")
-        .exits(4)
-        .says(&["the data of node03 differs from that of node0", "`etcd-ha backup --from HOST`"]);
+        .fails(4, "backup.bad-source")
+        .says(&["the data of node03 differs from that of node0"]);
     site.run("backup --from node01").exits(0).says(&["that of node03, which is stale or damaged"]);
     site.run("restore latest --dry-run").exits(0).says(&["take a snapshot of member"]).never_says(&["member `node03`"]);
 }

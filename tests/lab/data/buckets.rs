@@ -21,7 +21,9 @@ fn keeps_backups_in_parts(kind: Kind) {
     site.write(&Inventory { sections, ..site.inventory(1..=1) });
     let right = std::fs::read_to_string(site.path("s3.env")).unwrap();
     site.write_file("s3.env", &right.replace(SECRET, "wrong"));
-    site.run("deploy").exits(4).says(&["`s3://backups/a+b@c` could not be searched", "nothing was changed"]);
+    site.run("deploy")
+        .fails(4, "change.backups-unknown")
+        .says(&["`s3://backups/a+b@c` could not be searched", "nothing was changed"]);
     site.run("deploy --new-cluster")
         .exits(1)
         .says(&["cannot copy to s3://backups/a+b@c: it answered with HTTP status 403 SignatureDoesNotMatch"]);

@@ -58,7 +58,7 @@ pub fn the_old_members_come_back() {
 
     // The old members back up the data that was to go.
     site.run("backup").exits(0);
-    site.run(RESTORE).exits(4).says(&["has failed, and the latest backup is"]);
+    site.run(RESTORE).fails(4, "restore.latest-changed-since-failure");
 
     // A host dies in the middle of its swap.
     steps.arm(&[3], SWAP_IN, Manner::Hangs);
@@ -207,10 +207,10 @@ pub fn only_an_undo_does_without_the_password() {
     let before = site.host_states([1]);
     write_inventory("{ file: absent }", "");
     for words in [RESTORE, RECOVER, "restore latest --dry-run"] {
-        site.run(words).exits(4).says(&["`auth.password`", "absent`"]);
+        site.run(words).fails(4, "restore.no-password").says(&["`auth.password`", "absent`"]);
     }
     write_inventory("{ command: 'echo >>calls; false' }", "");
-    site.run(RESTORE).exits(4).says(&["`auth.password`", "`command`"]);
+    site.run(RESTORE).fails(4, "restore.no-password").says(&["`auth.password`", "`command`"]);
     assert_eq!(std::fs::read_to_string(site.path("calls")).unwrap(), "\n");
     site.assert_unchanged(&before);
 

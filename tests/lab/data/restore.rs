@@ -124,17 +124,15 @@ pub fn a_restore_goes_on_after_a_kill_at_each_step() {
     let before = site.host_states([1, 3]);
     site.run("restore latest").exits(2).says(&["`--yes-restore NAME`"]);
     site.run("restore latest --dry-run").exits(0).says(&["(1 key, ", "clients cannot read or write"]);
-    site.run(UNDO).exits(4).says(&["no restore to undo"]);
+    site.run(UNDO).fails(4, "recovery.nothing-to-undo");
     site.assert_unchanged(&before);
 
     kill_after(&site, RESTORE, "stage_data: changed");
     assert_eq!(value(&members), "later");
     kill_after(&site, RESTORE, "stop_for_swap: changed");
-    site.run("deploy").exits(4).says(&["is not finished", "`etcd-ha restore --continue`"]);
+    site.run("deploy").fails(4, "restoring");
     site.run("explain").exits(3).says(&["etcd-ha restore -i lab.yaml --continue"]);
-    site.run(&format!("restore {} --yes-restore lab", snapshots(&site)[0].display()))
-        .exits(4)
-        .says(&["is not finished"]);
+    site.run(&format!("restore {} --yes-restore lab", snapshots(&site)[0].display())).fails(4, "restoring");
     kill_after(&site, RESTORE, "swap_data: changed");
     site.lab.run(&["kill", "node02"]);
     site.lab.run(&["start", "node02"]);
@@ -147,7 +145,7 @@ pub fn a_restore_goes_on_after_a_kill_at_each_step() {
     assert_eq!(value(&members), "saved");
     members.assert_healthy();
     site.run("deploy").exits(0).is_unchanged(3);
-    site.run(RESTORE).exits(4).says(&["is complete", "`--again`"]);
+    site.run(RESTORE).fails(4, "restore.complete");
 
     // The revision also rises if the same backup is restored again.
     members.etcdctl(1, "put key newest");
@@ -159,7 +157,7 @@ pub fn a_restore_goes_on_after_a_kill_at_each_step() {
         .never_says(&["not with the backup"]);
     assert!(seen > 1_000_000_000 && revision(&members) > seen);
     kill_after(&site, UNDO, "stop_for_swap: changed");
-    site.run(RESTORE).exits(4).says(&["the undo of the restore"]);
+    site.run(RESTORE).fails(4, "restoring").says(&["the undo of the restore"]);
     kill_after(&site, UNDO, "swap_back: changed");
     site.run(UNDO).exits(0).is_healthy(3);
     assert_eq!(value(&members), "newest");
@@ -194,7 +192,7 @@ pub fn a_backup_is_restored_onto_other_hosts() {
     assert!(members.etcdctl(1, "alarm list").contains("NOSPACE"));
     site.run("backup").exits(0);
     site.lab.run(&["kill", "node01"]);
-    site.run(RESTORE).exits(4).says(&["`--without node01`"]);
+    site.run(RESTORE).fails(4, "restore.silent-hosts").says(&["`--without node01`"]);
     site.write(&site.inventory(2..=4));
     kill_after(&site, RESTORE, "swap_data: changed");
     site.run(UNDO).exits(0);

@@ -214,7 +214,7 @@ pub fn a_restore_gives_no_access_back() {
     let pids = site.pids();
     let backup = shell(&site.path(""), "ls lab.backups/lab-*.db");
     let again = format!("restore {} --again --yes-restore lab", backup.trim());
-    site.run(&again).exits(4).says(&["cannot log in", "`--keep-backup-users`"]);
+    site.run(&again).fails(4, "restore.no-login-to-backup");
     assert_eq!(site.pids(), pids);
     kill_after(&site, &format!("{again} --keep-backup-users"), "swap_data: changed");
     site.write_file("root", "of-root");

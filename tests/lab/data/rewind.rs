@@ -77,7 +77,7 @@ pub fn a_deleted_prefix_comes_back_without_preparation() {
     );
     assert_eq!(shell(&site.path("state/etcd-ha/lab"), "ls -A incoming"), "");
     site.run("backup rewind --before-revision 999").exits(2).says(&["there is no revision 999"]);
-    site.run("backup rewind --at 1m -o json").exits(4).says(&["`backup.rewind` was off", "backup timeline"]);
+    site.run("backup rewind --at 1m -o json").fails(4, "backup.no-time-marks");
 }
 
 pub fn a_saved_log_keeps_its_base() {

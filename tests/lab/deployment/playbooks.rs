@@ -179,7 +179,7 @@ fn general_tasks_cannot_bypass_the_quorum_gate(site: &Site) {
         "command: { argv: [systemctl, kill, db.service] }",
         "command: { argv: [sh, -c, 'cd / && systemctl restart db'] }",
     ] {
-        play("sequence", task).exits(4).says(&["is etcd.service or stops it", "or a play with `mode: rolling`"]);
+        play("sequence", task).fails(4, "change.stops-all-members").says(&["is etcd.service or stops it"]);
     }
     play("parallel", "command: { argv: [systemctl, status, etcd] }").exits(0);
     play("parallel", "systemd: { unit: needed.service, state: started }").exits(0);

@@ -241,15 +241,15 @@ pub fn reinstalled_hosts_get_no_empty_cluster() {
     site.run("deploy").exits(0).is_healthy(1);
 
     reinstall();
-    site.run("deploy --dry-run").exits(4).says(&[HAS_SERVED]);
+    site.run("deploy --dry-run").fails(4, "change.has-served").says(&[HAS_SERVED]);
     shell(&site.path(""), "rm -rf state");
-    site.run("deploy").exits(4).says(&[HAS_SERVED, "--new-cluster"]);
+    site.run("deploy").fails(4, "change.has-served").says(&[HAS_SERVED]);
     assert_eq!(site.pid(1), 0);
     site.run("deploy --new-cluster").exits(0).is_healthy(1);
 
     site.run("destroy --yes-destroy lab").exits(0);
     site.lab.read("node01", "rm -rf /var/lib/etcd/* /etc/etcd");
-    site.run("deploy").exits(4).says(&["new, empty cluster"]);
+    site.run("deploy").fails(4, "change.has-served");
     site.run("deploy --new-cluster").exits(0);
     site.run("destroy --data --yes-destroy lab").exits(0);
     reinstall();

@@ -373,8 +373,8 @@ pub fn a_put_back_spares_volumes_and_encrypted_kinds() {
     kubernetes.connect();
     kubernetes.create(SECRETS, &json!({ "metadata": { "name": "other" } }));
     site.run("backup put-back latest --namespace default -o json")
-        .exits(4)
-        .says(&["`aesgcm:v1:key1`", "`--other-encryption`"]);
+        .fails(4, "backup.other-encryption")
+        .says(&["`aesgcm:v1:key1`"]);
     site.run("backup put-back latest --namespace default --other-encryption --dry-run")
         .exits(0)
         .says(&["`aesgcm:v1:key1`"]);
@@ -464,7 +464,7 @@ pub fn keys_are_put_back_beside_other_writes() {
 
     members.etcdctl(1, "del /a/large --prefix");
     site.write_settings("quota-backend-bytes: 4000000");
-    site.run("backup put-back latest --prefix /a/ -o json").exits(4).says(&["has no room"]);
+    site.run("backup put-back latest --prefix /a/ -o json").fails(4, "backup.no-room-for-keys");
     site.run("history").exits(0).says(&["put-back"]);
 }
 

@@ -22,12 +22,12 @@ pub fn a_change_that_refuses_new_connections_ends_at_the_first_member() {
 
     // etcd reads the list at each handshake. The member still calls the others, and so it serves.
     site.write_settings("peer-crl-file: /etc/hostname");
-    site.run("deploy").exits(6).says(&["cannot open a new connection to"]);
+    site.run("deploy").fails(6, "change.rolled-back").says(&["cannot open a new connection to"]);
     assert_eq!(site.pids().iter().zip(&pids).filter(|(now, before)| now != before).count(), 1);
 
     // The next run judges a change that a killed run has left unconfirmed.
     site.start("deploy").kill_at("restart: changed");
-    site.run("deploy").exits(6).says(&["cannot open a new connection to"]);
+    site.run("deploy").fails(6, "change.rolled-back").says(&["cannot open a new connection to"]);
     let members = Members::of(&site, 3);
     members.assert_variable("ETCD_PEER_CRL_FILE", Some("/etc/etcd/active/ssl/crl.der"));
     members.assert_healthy();
@@ -47,7 +47,7 @@ pub fn a_recovery_loses_no_write_of_a_quorum_that_came_back() {
     eventually("the quorum is back", Duration::from_secs(90), || site.lab.exec("node01", &put).status.success());
     site.lab.run(&["kill", "node02"]);
     run.signal("CONT");
-    run.wait().exits(4).says(&["has taken writes since the copy"]);
+    run.wait().fails(4, "recovery.writes-since-copy");
     site.run(&format!("{RECOVER} --without node02,node03")).exits(0).is_healthy(1);
     assert_eq!(members.etcdctl(1, "get late --print-value-only"), "kept");
 }
@@ -74,8 +74,8 @@ pub fn a_password_that_fails_costs_neither_data_nor_service() {
     members.etcdctl(1, "--user root:second user add app:app");
 
     let pids = site.pids();
-    site.run(RECOVER).exits(4).says(&["the members have a quorum"]);
-    site.run(&format!("{RECOVER} --from node01")).exits(4).says(&["the members have a quorum"]);
+    site.run(RECOVER).fails(4, "restore.unseen-quorum");
+    site.run(&format!("{RECOVER} --from node01")).fails(4, "restore.unseen-quorum");
     site.run("repair --dry-run").says(&["the members have a quorum"]).never_says(&["etcd-ha recover"]);
     assert_eq!(site.pids(), pids);
 
@@ -83,7 +83,7 @@ pub fn a_password_that_fails_costs_neither_data_nor_service() {
     site.lab.read("node01", "systemctl stop etcd");
     let others = |script: &str| ["node02", "node03"].map(|host| site.lab.read(host, script));
     others("systemctl stop ssh");
-    site.run(&format!("{RECOVER} --without node02,node03")).exits(4).says(&["would go on serving other data"]);
+    site.run(&format!("{RECOVER} --without node02,node03")).fails(4, "restore.left-out-answers");
     others("systemctl start ssh");
     site.lab.read("node01", "systemctl start etcd");
 
@@ -204,7 +204,7 @@ pub fn no_playbook_changes_a_cluster_that_is_adopted_for_reading() {
         ("maintain", "command: { argv: ['true'], unless: [touch, /tmp/ran] }"),
     ] {
         site.write_file("own.yaml", &format!("name: {name}\nplays:\n  - name: Look\n    tasks:\n      - {task}\n"));
-        site.run("playbook run own.yaml").exits(4).says(&["adopted for reading only"]);
+        site.run("playbook run own.yaml").fails(4, "adoption.read-only");
     }
     assert_eq!((site.pid(1), site.lab.read("node01", "find /tmp -name ran")), (pid, String::new()));
 }

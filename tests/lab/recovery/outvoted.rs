@@ -84,7 +84,7 @@ pub fn the_only_member_with_the_old_data_can_overrule_the_others() {
     adopt(&site, "").never_says(&["loses nothing"]);
     let ran = site.run("repair --take-over --yes").exits(3).says(&["of 5 keys on etcd1", KEEP_OLD, KEEP_NEW]);
     site.run(&format!("backup verify {}", saved_backup(&ran))).exits(0);
-    site.run("remove etcd1 --take-over --yes").exits(4).says(&["--discard-writes"]);
+    site.run("remove etcd1 --take-over --yes").fails(4, "own-writes").says(&["--discard-writes"]);
     assert_eq!(site.lab.read("node01", "ls /var/lib/etcd"), "member");
 
     site.lab.read("node02", "systemd-run -q sh -c 'while sleep 1; do /root/ctl put busy x; done'");

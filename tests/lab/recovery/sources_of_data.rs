@@ -114,7 +114,7 @@ pub fn data_disks_outlive_their_systems() {
     for host in ["node01", "node02"] {
         site.lab.read(host, "rm -r /var/lib/etcd/member; mv /root/stale /var/lib/etcd/member");
     }
-    site.run("deploy").exits(4).says(&["--take-over"]).never_says(&["did not set up"]);
+    site.run("deploy").fails(4, "data.kept-disk").never_says(&["did not set up"]);
     assert!(follow_first_choice(&site, &site.run("explain").exits(3)).ends_with("--take-over"));
     assert_eq!((value_on(2), list_ids()), ("acknowledged".to_owned(), ids));
     site.run("plan --detailed-exitcode").exits(0);
@@ -127,7 +127,7 @@ pub fn data_disks_outlive_their_systems() {
         site.lab.read(host, "rm -r /var/lib/etcd/member");
     }
     site.lab.read("node02", "cp -a /var/lib/etcd/member /root/old-disk");
-    site.run("deploy --take-over").exits(4).says(&["no quorum"]);
+    site.run("deploy --take-over").fails(4, "kept-disk.no-quorum");
     assert!(follow_first_choice(&site, &site.run("explain").exits(3)).starts_with("recover"));
     assert_eq!(value_on(3), "second");
 

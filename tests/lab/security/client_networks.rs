@@ -36,7 +36,7 @@ pub fn a_deploy_limits_the_clients_or_is_refused() {
     write(&limited);
     let deployed = site.run("deploy");
     assert_eq!(serves(&stranger), [false; 2]);
-    deployed.exits(4).says(&["`node01`", "`node02`", NO_FIREWALL]);
+    deployed.fails(4, "firewall.no-firewall").says(&["`node01`", "`node02`", NO_FIREWALL]);
     site.run("check --no-disk").says(&["limits no client on `node01`"]);
 
     on(1, "firewall-offline-cmd --add-port=2379/tcp; systemctl disable firewalld; systemctl start firewalld");

@@ -161,7 +161,7 @@ pub fn an_old_copy_undoes_nothing() {
     site.run("certs issue --name late").exits(0);
     let (second, late) = (Client::with_files_of(&site, "app", "second"), Client::with_files_of(&site, "late", "late"));
     load(&site, "old");
-    site.run("certs revoke app --frozen-pki -o json").exits(4).says(&["would change the PKI folder"]);
+    site.run("certs revoke app --frozen-pki -o json").fails(4, "pki.frozen").says(&["would change the PKI folder"]);
     site.run("certs revoke app").exits(0).says(&[CHANGED]);
     load(&site, "old");
     site.run("certs revoke late").exits(0).says(&["`late` is revoked"]);

@@ -104,7 +104,7 @@ pub fn no_credential_and_no_entry_promises_a_limit_that_does_not_hold() {
     for words in
         ["client --name app --prefix /app/", "patroni --role --scope main", "prometheus", "prometheus --dry-run"]
     {
-        site.run(&format!("connect {words} -o json")).exits(4).says(&["opens all keys", "--all-keys"]);
+        site.run(&format!("connect {words} -o json")).fails(4, "connection.credential-opens-all-keys");
     }
     assert!(fs::read_dir(site.path("lab.pki/clients")).into_iter().flatten().next().is_none());
     site.run("connect prometheus --all-keys").exits(0);
@@ -230,10 +230,10 @@ pub fn a_deleted_entry_is_refused_until_its_user_is_removed() {
     edit(site, shop, "");
     let before = site.host_states(1..=1);
     for words in ["plan", "deploy", "deploy --prune", &format!("upgrade {}", site.version)] {
-        site.run(words).exits(4).says(&["shop: { absent: true }"]);
+        site.run(words).fails(4, "connection.clients-dropped").says(&["shop: { absent: true }"]);
     }
     edit(site, &format!("auth: {{ enabled: true }}\nclients:\n{web}"), "");
-    let refused = site.run("deploy").exits(4).says(&["web: { absent: true }"]);
+    let refused = site.run("deploy").fails(4, "connection.clients-dropped").says(&["web: { absent: true }"]);
     site.assert_unchanged(&before);
     site.run("repair").exits(0);
     assert!(stage.may("shop", "put /shop/a 1"));
@@ -250,7 +250,7 @@ pub fn a_deleted_entry_is_refused_until_its_user_is_removed() {
     site.run("deploy").exits(0);
     site.run("rollback").exits(0);
     edit(site, shop, "");
-    site.run("deploy").exits(4).says(&["shop: { absent: true }"]);
+    site.run("deploy").fails(4, "connection.clients-dropped").says(&["shop: { absent: true }"]);
 
     site.write_file("lab.yaml", &whole_inventory);
     let with_password = "--user web:of-web put /web/a 1";

@@ -87,9 +87,11 @@ pub fn all_revocations_and_the_record_reach_empty_hosts() {
     assert_eq!(["thief", "shop", "late"].map(|name| can_write(name, 2)), [false, true, true]);
     assert_eq!(list_revoked_serials(&site, 2), revoked);
     site.run("backup --to early").exits(0);
-    site.run("certs revoke shop --allow-outage --dry-run").exits(4).says(&INCOMPLETE);
+    site.run("certs revoke shop --allow-outage --dry-run")
+        .fails(4, "certificate.unrecorded-certificates")
+        .says(&INCOMPLETE);
     assert!(can_write("shop", 2));
-    site.run("certs revoke shop --allow-outage").exits(4).says(&INCOMPLETE);
+    site.run("certs revoke shop --allow-outage").fails(4, "certificate.unrecorded-certificates").says(&INCOMPLETE);
     assert!(!can_write("shop", 2));
     site.run("certs revoke late --allow-outage").exits(4).says(&INCOMPLETE);
     wait_for_backup(2);

@@ -111,7 +111,7 @@ pub fn declared_rights_outlast_a_rollback_and_return_after_a_restore() {
     write_sections(&site, 1, &format!("{SCHEDULE}{shop}"));
     site.run("deploy --disable-auth").exits(0);
     write_sections(&site, 1, &format!("auth: {{ enabled: false }}\n{shop}"));
-    site.run("deploy --cut-off-clients").exits(4).says(&["--disable-auth", "nothing was changed"]);
+    site.run("deploy --cut-off-clients").fails(4, "connection.auth-would-end").says(&["nothing was changed"]);
     assert!(may_write(&site, "shop", None, "/new/x") && !may_write(&site, "shop", None, "/web/x"));
     site.run("deploy --disable-auth").exits(0);
     assert!(may_write(&site, "shop", None, "/web/x"));
