@@ -197,7 +197,9 @@ pub fn a_rescue_needs_only_the_release_of_its_backup() {
 }
 
 pub fn an_inventory_without_a_version_keeps_that_of_its_cluster() {
-    let site = Site::deployed_alone();
+    // The lab's own version may be the one that a new cluster gets.
+    let site = Site::up_with(1, &version_of("trixie")).with_release();
+    site.run("deploy").exits(0);
     site.write(&Inventory { settings: "heartbeat-interval: 110".to_owned(), ..site.inventory(1..=1) });
     crate::adoption::edit(&site, &format!("  version: {}\n", site.version), "");
     site.run("deploy").exits(0).is_healthy(1).never_says(&["take a snapshot of"]);
