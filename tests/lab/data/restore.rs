@@ -130,9 +130,11 @@ pub fn a_restore_goes_on_after_a_kill_at_each_step() {
     kill_after(&site, RESTORE, "stage_data: changed");
     assert_eq!(value(&members), "later");
     kill_after(&site, RESTORE, "stop_for_swap: changed");
-    site.run("deploy").fails(4, "restoring");
+    site.run("deploy").fails(4, "restoring").says(&["is not finished", "`etcd-ha restore --continue`"]);
     site.run("explain").exits(3).says(&["etcd-ha restore -i lab.yaml --continue"]);
-    site.run(&format!("restore {} --yes-restore lab", snapshots(&site)[0].display())).fails(4, "restoring");
+    site.run(&format!("restore {} --yes-restore lab", snapshots(&site)[0].display()))
+        .fails(4, "restoring")
+        .says(&["is not finished"]);
     kill_after(&site, RESTORE, "swap_data: changed");
     site.lab.run(&["kill", "node02"]);
     site.lab.run(&["start", "node02"]);

@@ -86,6 +86,7 @@ pub fn an_accepted_schedule_produces_backups() {
     assert_eq!(round(&site, &[first, third]), third);
     assert!(trial(&site, first).contains("MiB of space"));
     site.run("status").says(&[&format!("{}: its last backup failed", node(first)), "make room"]);
+    site.run("explain").exits(3).says(&["its last backup failed"]);
     site.run("explain -o json").fails(3, "backups");
     site.run("status --strict").exits(3);
     on(first, "umount /mnt/share");

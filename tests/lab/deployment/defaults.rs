@@ -50,7 +50,7 @@ pub fn the_shortest_inventory_compacts_and_survives_the_loss_of_all_data() {
 
     // Reinstalled hosts do not get an empty cluster beside its backups.
     (1..=3).for_each(|host| _ = site.lab.read(&node(host), WIPE));
-    site.run("deploy").fails(4, "change.empty-twin");
+    site.run("deploy").fails(4, "change.empty-twin").says(&["backups exist", "--new-cluster", "replace HOST --with"]);
     assert_eq!(site.pids(), [0; 3]);
     site.run("deploy --new-cluster").exits(0).is_healthy(3);
     site.run("destroy --data --yes-destroy lab").exits(0);

@@ -234,7 +234,12 @@ pub fn a_new_cluster_beside_the_old_one_needs_its_flag() {
     let old_member = format!("still answer at {}", site.lab.name(1));
     let before = site.manifest(2);
     for command in ["plan --prune", "deploy --prune --yes"] {
-        site.run(command).fails(4, "change.empty-twin").says(&[&old_member]);
+        site.run(command).fails(4, "change.empty-twin").says(&[
+            &old_member,
+            "replace HOST --with",
+            "backups exist",
+            "etcd-ha restore -i",
+        ]);
     }
     let (_, screen) = Terminal::open(&site, "etcd-ha deploy -i lab.yaml --new-cluster").answer(&[("[y/N] ", "\n")]);
     assert!(screen.contains(ANNOUNCEMENT) && screen.contains("nothing was changed"), "{screen}");

@@ -74,8 +74,10 @@ pub fn a_password_that_fails_costs_neither_data_nor_service() {
     members.etcdctl(1, "--user root:second user add app:app");
 
     let pids = site.pids();
-    site.run(RECOVER).fails(4, "restore.unseen-quorum");
-    site.run(&format!("{RECOVER} --from node01")).fails(4, "restore.unseen-quorum");
+    site.run(RECOVER).fails(4, "restore.unseen-quorum").says(&["the members have a quorum"]);
+    site.run(&format!("{RECOVER} --from node01"))
+        .fails(4, "restore.unseen-quorum")
+        .says(&["the members have a quorum"]);
     site.run("repair --dry-run").says(&["the members have a quorum"]).never_says(&["etcd-ha recover"]);
     assert_eq!(site.pids(), pids);
 
