@@ -236,9 +236,8 @@ pub struct OptionChange {
 /// The options in the lines of an environment file, by the names of their flags.
 #[must_use]
 pub fn values(text: &str) -> BTreeMap<String, String> {
-    let options = options_in(text);
-    let pairs = options.iter().filter_map(|line| line.split_once('='));
-    pairs.map(|(name, value)| (option_name(name), value.to_owned())).collect()
+    let pairs = effective(text).into_iter().filter_map(|line| line.split_once('='));
+    pairs.map(|(name, value)| (option_name(name), unquoted(value))).collect()
 }
 
 /// The inventory's settings from which an environment file was made.
