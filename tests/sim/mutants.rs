@@ -130,7 +130,7 @@ const MUTANTS_OF_SEQUENCES: [Mutant; 8] = [
     },
     Mutant {
         what: "a recovery from the oldest data",
-        from: 229,
+        from: 642,
         apply: |runner| runner.next_pass = from_oldest,
         invariants: &[8],
     },
@@ -155,7 +155,7 @@ const MUTANTS_OF_SEQUENCES: [Mutant; 8] = [
     Mutant { what: "a gate that refuses too late", from: 4, apply: |runner| runner.gate = late, invariants: &[12] },
     Mutant {
         what: "a preview with a playbook of its own",
-        from: 9,
+        from: 20,
         apply: |runner| runner.next_pass = two_faced,
         invariants: &[15],
     },
@@ -227,7 +227,7 @@ fn an_old_copy_that_lets_a_client_back_in_is_detected() {
         (violation.filter(|violation| violation.invariant == 18), trace)
     };
     let what = "a run that sees no revocation";
-    detect(is_of_copy, [Mutant { what, from: 30, apply: |runner| runner.show = blind, invariants: &[18] }]);
+    detect(is_of_copy, [Mutant { what, from: 65, apply: |runner| runner.show = blind, invariants: &[18] }]);
 }
 
 #[test]
