@@ -137,27 +137,28 @@ fn run_selected() -> Result<bool, String> {
     let surroundings = Surroundings { tier, logs, shared, etcd_ha: built.etcd_ha };
     let run = Run { surroundings, journal, outcomes: Mutex::default() };
     let cores = thread::available_parallelism().map_or(2, usize::from);
-    // Lab tests wait about half of their time. There are nine labs, and one test needs two.
-    let labs: usize =
-        env::var("LABS").map_or(2 * cores + 1, |labs| labs.parse().expect("LABS is a number")).clamp(1, 8);
+    // More labs would only make each test longer, while its members use CPU time for their heartbeats. There are nine labs, and
+    // one test needs two.
+    let labs: usize = env::var("LABS").map_or(cores + 1, |labs| labs.parse().expect("LABS is a number")).clamp(1, 8);
 
     let (plain, mut lab, mut quiet) = (of(Group::Plain), of(Group::Lab), of(Group::Quiet));
     println!("{} unit and hermetic tests", plain.len());
     let (alone, together): (Vec<&Case>, Vec<&Case>) = plain.iter().partition(|case| case.name == MEASURES_CPU_TIME);
-    run.all(&together, 2 * cores + 1);
     run.all(&alone, 1);
     let mut left_out = None;
-    if let count @ 1.. = lab.len() + quiet.len() {
-        let outcome = check_lab(&built.cases, &run.surroundings);
-        if outcome.passed {
-            println!("{count} lab tests, after {:.0} s", begun.elapsed().as_secs_f64());
-        } else {
-            left_out = Some((count, outcome.output));
-            (lab, quiet) = Default::default();
-        }
-    }
     thread::scope(|scope| {
-        scope.spawn(|| run.all(&of(Group::Simulation), 1));
+        // These have the lowest priority, and take the CPU time that all others leave. Many of them use only one core.
+        scope.spawn(|| run.all(&of(Group::Simulation), cores));
+        run.all(&together, 2 * cores + 1);
+        if let count @ 1.. = lab.len() + quiet.len() {
+            let outcome = check_lab(&built.cases, &run.surroundings);
+            if outcome.passed {
+                println!("{count} lab tests, after {:.0} s", begun.elapsed().as_secs_f64());
+            } else {
+                left_out = Some((count, outcome.output));
+                (lab, quiet) = Default::default();
+            }
+        }
         run.all(&lab, labs);
     });
     if !quiet.is_empty() {
