@@ -168,7 +168,7 @@ impl Operation {
             execution.print_plan(outcome)?;
         }
         reporter.emit(Event::RunFinished {
-            kind: conclusion.find_kind(ended.as_ref()).map(str::to_owned),
+            kind: conclusion.kind().map(str::to_owned),
             command: options.command.to_owned(),
             cluster: inventory.cluster.clone(),
             exit: conclusion.exit,

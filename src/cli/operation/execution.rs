@@ -42,29 +42,19 @@ pub(crate) type Ended = (Result<Outcome, NotStarted>, Finished);
 /// The last event of a run.
 pub(crate) struct Conclusion {
     pub exit: ExitStatus,
+    /// The kind of the error from which `exit` comes, if it comes from one.
+    error_kind: Option<&'static str>,
     pub message: String,
     pub notes: Vec<String>,
 }
 
 impl Conclusion {
-    /// Returns the name of the error that has decided the exit status, or `None` after a success.
-    pub fn find_kind(&self, ended: Option<&Ended>) -> Option<&'static str> {
+    /// Returns the name of what has decided the exit status, or `None` after a success.
+    pub fn kind(&self) -> Option<&'static str> {
         if self.exit == ExitStatus::Done {
             return None;
         }
-        let mut errors: Vec<&dyn Explain> = Vec::new();
-        match ended {
-            Some((Ok(outcome), _)) => {
-                errors.extend(outcome.run.failures.iter().map(|failure| failure as &dyn Explain));
-                if let Some(shortfall) = outcome.passes.last().and_then(|planned| planned.pass.shortfall.as_ref()) {
-                    errors.push(shortfall);
-                }
-            }
-            Some((Err(error), _)) => errors.push(error),
-            None => {}
-        }
-        let deciding_error = errors.into_iter().find(|error| error.exit() == self.exit);
-        Some(deciding_error.map_or(self.exit.kind(), Explain::kind))
+        Some(self.error_kind.unwrap_or(self.exit.kind()))
     }
 }
 
@@ -156,18 +146,20 @@ impl Execution<'_> {
             Some((Err(error), _)) => {
                 notes.extend(error.hint().map(|hint| format!("hint: {hint}")));
                 let message = format!("{cluster}: {}; nothing was changed", error::line(error));
-                return Conclusion { exit: error.exit(), message, notes };
+                return Conclusion { exit: error.exit(), error_kind: Some(error.kind()), message, notes };
             }
             None => {
                 let message = format!("{cluster}: interrupted; run the same command again to continue");
-                return Conclusion { exit: ExitStatus::Interrupted, message, notes };
+                return Conclusion { exit: ExitStatus::Interrupted, error_kind: None, message, notes };
             }
         };
         let run = &outcome.run;
+        let mut error_kind = run.failures.iter().find(|failure| failure.exit() == run.exit()).map(Explain::kind);
         if let Some(failed) = &outcome.failed_restore {
             notes.extend(failed_restore::list_next_steps(failed, self.request, self.options));
             return Conclusion {
                 exit: run.exit(),
+                error_kind,
                 message: failed_restore::describe_result(cluster, failed, run),
                 notes,
             };
@@ -183,11 +175,10 @@ impl Execution<'_> {
                 self.reporter.emit(event);
             }
         }
-        let health = count_healthy_members(outcome, finished);
         let mut message = self.describe_result(outcome, finished, exit);
         notes.extend(finished.moved_backups.iter().cloned());
         if exit == ExitStatus::Done && !outcome.dry {
-            if run.founded && health.is_some() {
+            if run.founded && count_healthy_members(outcome, finished).is_some() {
                 notes.extend(notes_on_new_cluster(inventory, finished.has_working_backup_job));
             }
             let more =
@@ -195,6 +186,7 @@ impl Execution<'_> {
             notes.extend(more.iter().flatten().flatten().cloned());
             if let Some(error) = outcome.not_recorded.as_ref().or(more.as_ref().and_then(|more| more.as_ref().err())) {
                 exit = error.exit();
+                error_kind = Some(error.kind());
                 notes.push(error.line());
                 notes.extend(error.hint().map(|hint| format!("hint: {hint}")));
             }
@@ -240,9 +232,10 @@ impl Execution<'_> {
             notes.extend(shortfall.hint().map(|hint| format!("hint: {hint}")));
             if matches!(exit, ExitStatus::Done | ExitStatus::Pending) {
                 exit = shortfall.exit;
+                error_kind = Some(shortfall.kind());
             }
         }
-        Conclusion { exit, message, notes }
+        Conclusion { exit, error_kind, message, notes }
     }
 
     fn describe_result(&self, outcome: &Outcome, finished: &Finished, exit: ExitStatus) -> String {

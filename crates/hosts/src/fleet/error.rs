@@ -37,6 +37,9 @@ pub enum TaskError {
     /// A check found problems, one sentence each.
     #[error("{}", problems.join("\n    "))]
     Problems { problems: Vec<String>, hint: Option<String>, exit: ExitStatus },
+    /// What another error has said of itself.
+    #[error("{message}")]
+    Explained { kind: &'static str, message: String, hint: Option<String>, exit: ExitStatus },
     /// A call to a member failed.
     #[error("member `{member}`")]
     Member {
@@ -86,9 +89,14 @@ impl TaskError {
         refusal.into().into()
     }
 
-    /// A problem with the message, the hint and the exit status of another error.
+    /// An error with the kind, the message, the hint and the exit status of another error.
     pub fn explained(error: &dyn Explain) -> Self {
-        Self::Problems { problems: vec![common::error::line(error)], hint: error.hint(), exit: error.exit() }
+        Self::Explained {
+            kind: error.kind(),
+            message: common::error::line(error),
+            hint: error.hint(),
+            exit: error.exit(),
+        }
     }
 
     /// Problems of the members' data, which a change could make worse.
@@ -280,6 +288,7 @@ impl Explain for TaskError {
             Self::Storage(error) => error.kind(),
             Self::Turn(error) => error.kind(),
             Self::Refused(refusal) => refusal.kind(),
+            Self::Explained { kind, .. } => kind,
             Self::Problems { .. } | Self::Interrupted => self.exit().kind(),
             other => other.into(),
         }
@@ -296,7 +305,7 @@ impl Explain for TaskError {
             Self::BadBackup { .. } => Some("`etcd-ha backup list` shows the other backups".into()),
             Self::Snapshot { source, .. } => source.hint(),
             Self::Member { source, .. } => Some(source.hint()?.to_owned()),
-            Self::Problems { hint, .. } => hint.clone(),
+            Self::Problems { hint, .. } | Self::Explained { hint, .. } => hint.clone(),
             Self::Refused(refusal) => refusal.hint(),
             _ => None,
         }
@@ -308,7 +317,7 @@ impl Explain for TaskError {
             Self::Pki(error) => error.exit(),
             Self::Passphrase(error) => error.exit(),
             Self::Release(error) => error.exit(),
-            Self::Problems { exit, .. } => *exit,
+            Self::Problems { exit, .. } | Self::Explained { exit, .. } => *exit,
             Self::Turn(error) => error.exit(),
             Self::Refused(refusal) => refusal.exit,
             Self::BadBackup { .. } => ExitStatus::Refused,
