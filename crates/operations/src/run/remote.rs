@@ -7,6 +7,7 @@ mod history;
 mod pki_folder;
 mod rewinds;
 mod side_steps;
+mod snapshot;
 mod working_copies;
 
 use super::outcome::Outcome;
