@@ -41,7 +41,6 @@ const CI: &[&str] = &[
     "failed_restore::the_old_members",
     "harm::",
     "host_keys::trust_learns",
-    "inventories::a_first_deploy",
     "inventories::folders",
     "inventories::prod_yaml",
     "json_fields::",

@@ -3,6 +3,7 @@
 mod adopted;
 mod client_networks;
 mod copies;
+mod new_cluster;
 mod own_writes;
 mod record_gaps;
 mod refusals;

@@ -136,17 +136,3 @@ pub fn folders_in_each_other_are_destroyed() {
     let paths = "paths: { install: /app/etcd, config: /app/etcd/config, bin: /app/etcd/bin, data: /app/etcd/data, wal: /app/etcd/wal }\n";
     live_through(&site, &(fit_to_lab(&site, "single") + paths));
 }
-
-pub fn a_first_deploy_says_if_anyone_can_write() {
-    let site = Site::up(1);
-    for (sections, is_open) in [
-        ("", false),
-        ("tls: { clients: http }", true),
-        ("tls: { client_certificates: ignore }", true),
-        ("tls: { clients: http }\nauth: { enabled: true, password: { command: echo s3cret } }", false),
-    ] {
-        site.write(&crate::site::Inventory { sections: format!("{sections}\n"), ..site.inventory(1..=1) });
-        let plan = site.run("plan").exits(0);
-        assert_eq!(plan.contains("anyone who reaches the client port"), is_open, "{}", plan.report());
-    }
-}
