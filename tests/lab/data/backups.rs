@@ -56,7 +56,7 @@ pub fn a_backup_is_proven_and_a_bad_one_is_refused() {
         ("plain.db", &good[..8192], "is truncated"),
     ] {
         fs::write(site.path(file), bytes).unwrap();
-        site.run(&format!("backup verify {file} -o json")).exits(4).says(&[reason]);
+        site.run(&format!("backup verify {file}")).exits(4).says(&[reason]);
         site.run(&format!("restore {file} --yes-restore lab")).fails(4, "task.bad-backup").says(&[reason]);
     }
     let other = concat!(env!("CARGO_MANIFEST_DIR"), "/../../crates/etcd/src/snapshot/etcd-3.5.16.db");

@@ -69,7 +69,7 @@ pub fn a_password_is_enough_for_every_command() {
     for command in ["deploy", "restart", "replace node02", "remove node02", "maintain"] {
         site.run(command).exits(4).says(&["refuses the password"]);
     }
-    site.run("backup -o json").exits(3).says(&["refuses the password"]);
+    site.run("backup").exits(3).says(&["refuses the password"]);
     assert_eq!(site.pids(), pids);
     site.lab.read("node02", "systemctl stop etcd");
     site.run("repair").exits(3).says(&["correct the password"]);
