@@ -68,7 +68,7 @@ fn build_backup_units(cluster: &str, job_folder: &str, schedule: &str) -> [(&'st
 fn build_maintenance_unit(cluster: &str, layout: &HostLayout) -> String {
     let run = run_own(&layout.backup_folder(), "run.sh", "maintain");
     let name = layout.maintenance_unit();
-    // A running unit with the mark in its first line counts as a member. SIGPIPE ends the watches that nobody reads any more.
+    // A running unit with the mark in its first line counts as a member. SIGPIPE ends the watches that no process reads any more.
     format!(
         "[Unit]\n{MARK}\nDescription=maintenance of etcd cluster {cluster}\n\n\
          [Service]\nType=exec\nExecStart=/bin/sh -c '{run}'\nRuntimeDirectory={name}\nRestart=on-failure\nRestartSec=30\n\

@@ -169,20 +169,21 @@ impl MemberSpec {
 
     /// The JSON of format 1. Hosts store digests of this text, and those of earlier releases have to stay comparable.
     pub(crate) fn to_text_for_digest(&self) -> String {
+        self.to_value_with_clients_as_text().to_string()
+    }
+
+    fn to_value_with_clients_as_text(&self) -> Value {
         let mut value = self.to_value();
         for (name, client) in &self.shared.clients {
             value["clients"][name] = Value::String(client.to_string());
         }
-        value.to_string()
+        value
     }
 
     fn keys(&self) -> BTreeMap<String, String> {
         let mut keys = BTreeMap::new();
-        add_keys("", &self.to_value(), &mut keys);
-        keys.retain(|key, _| !INTERNAL.contains(&key.as_str()) && !key.starts_with("clients."));
-        for (name, client) in &self.shared.clients {
-            keys.insert(format!("clients.{name}"), client.to_string());
-        }
+        add_keys("", &self.to_value_with_clients_as_text(), &mut keys);
+        keys.retain(|key, _| !INTERNAL.contains(&key.as_str()));
         if self.shared.backup.job.as_ref().is_some_and(|job| job.is_default) {
             keys.insert("backup.schedule".to_owned(), format!("{DEFAULT_SCHEDULE} (default)"));
         }

@@ -167,7 +167,8 @@ fn require_names(
     let is_issued_here = host.adopted.is_none()
         && host.tls.files.is_none()
         && present(facts, "server").is_some_and(|own| own.common_name == host.name);
-    if !(!facts.supervisor().uses_our_files() || is_copy) || is_issued_here {
+    let is_from_elsewhere = is_copy || !facts.supervisor().uses_our_files();
+    if !is_from_elsewhere || is_issued_here {
         return Ok(None);
     }
     let is_of_member = |name: &String| {
