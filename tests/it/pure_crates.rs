@@ -29,7 +29,7 @@ const DEPENDENCIES: [(&str, &str); 5] = [
     ),
     (
         "etcd-ha-common",
-        "async-recursion console indicatif ipnet rustix rustls semver serde serde_json strsim thiserror url",
+        "async-recursion console indicatif ipnet memchr rustix rustls semver serde serde_json strsim thiserror url",
     ),
 ];
 
